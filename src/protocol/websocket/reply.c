@@ -17,12 +17,10 @@
 #include <assert.h>
 #include <string.h>
 
-#define SUCCESS    "\"status\":\"Success.\""
+#define SUCCESS         "\"status\":\"Success.\""
 /* Longest row of a list: id, five numbers, their commas and the end of the line; of
- * dead letters also why and when. */
-#define REASON_MAX 7 /* "damaged" */
-#define LIST_ROW_MAX                                                                   \
-    (UUID_TEXT_SIZE + 7 + 10 + 10 + 3 + 3 + DECIMAL_MAX + REASON_MAX + DECIMAL_MAX + 2)
+ * dead letters also when, and beside this the reason. */
+#define LIST_ROW_MAX    (UUID_TEXT_SIZE + 7 + 10 + 10 + 3 + 3 + 2 * DECIMAL_MAX + 2)
 #define HISTORY_ROW_MAX (10 * (DECIMAL_MAX + 1) + 2)
 #define USAGE_FIGURES   5
 
@@ -92,7 +90,10 @@ static void
 put_list(const struct reply *reply, struct bytes *out)
 {
     bytes_put_text(out, SUCCESS ",\"csv\":\"");
-    bytes_reserve(out, (size_t)reply->row_count * LIST_ROW_MAX + 1);
+    size_t most = (size_t)reply->row_count * LIST_ROW_MAX + 1;
+    for (uint32_t i = 0; reply->is_detailed && i < reply->row_count; i++)
+        most += strlen(reply->rows[i].dead_reason);
+    bytes_reserve(out, most);
     uint8_t *at = out->data + out->size;
     for (uint32_t i = 0; i < reply->row_count; i++) {
         const struct message_view *view = &reply->rows[i];
@@ -104,7 +105,6 @@ put_list(const struct reply *reply, struct bytes *out)
         at = put_column(at, view->fields.received_ms / 1000);
         if (reply->is_detailed) {
             size_t size = strlen(view->dead_reason);
-            assert(size <= REASON_MAX);
             *at++ = ',';
             memcpy(at, view->dead_reason, size);
             at = put_column(at + size, view->dead_ms / 1000);

@@ -143,7 +143,7 @@ START_TEST(the_longest_list_fits)
         memset(&r->reply.rows[i], 0xff, sizeof(*r->reply.rows));
     for (size_t i = 0; i < LIMIT_LIST_COUNT; i++) {
         r->reply.rows[i].body = NULL;
-        r->reply.rows[i].dead_reason = "damaged";
+        r->reply.rows[i].dead_reason = "attempts";
     }
     r->reply.is_detailed = true;
     ck_assert_uint_gt(strlen(format(r)), LIMIT_LIST_COUNT * 60);
