@@ -1,53 +1,25 @@
 // The pull API on a cluster: messages go through its doors at any node, and a leader's death loses neither them nor
 // the leases of those who hold them. What each protocol says in detail is for tests/unit/sqs and smq.
 import assert from "node:assert/strict";
-import { createHash, createHmac } from "node:crypto";
-import http from "node:http";
-import https from "node:https";
 import { after, before, test } from "node:test";
 import { Cluster, until } from "./lib.mjs";
+import { HttpConnection, smqRequest, sqsRequest } from "./pull.mjs";
 
 let cluster;
 before(async () => { cluster = await Cluster.up({ set: { "election-ms": 1000 } }); }, { timeout: 60000 });
 after(() => cluster?.down());
 
-/** One request; what was read of the response, with its status. */
-function ask(base, { method, path, headers, body = "" }) {
-  return new Promise((done, fail) => {
-    const request = (base.startsWith("https") ? https : http).request(base + path, { method, headers: { ...headers, "content-length": Buffer.byteLength(body) }, ca: cluster.ca, agent: false }, (response) => {
-      let text = "";
-      response.setEncoding("utf8").on("data", (data) => { text += data; }).on("error", fail);
-      response.on("end", () => done({ status: response.statusCode, text }));
-    });
-    request.on("error", fail).setTimeout(30000, () => request.destroy(new Error("no answer"))).end(body);
-  });
-}
+const ask = (node, door, request) => HttpConnection.once(cluster.info.nodes[node][door], request, { ca: cluster.ca });
 
-/** An action of SQS at a node (from 0), signed as signature version 4 wants it. */
+/** An action of SQS at a node (from 0). */
 async function sqs(node, action, parameters, { id = cluster.info.access_key.id, secret = cluster.info.access_key.secret, door = "pull" } = {}) {
-  const base = cluster.info.nodes[node][door];
-  const body = JSON.stringify({ QueueUrl: `${base}/000000000000/${cluster.info.queue}`, ...parameters });
-  const date = new Date().toISOString().replace(/[-:]|\.\d+/g, "");
-  const scope = `${date.slice(0, 8)}/local/sqs/aws4_request`;
-  const headers = { "content-type": "application/x-amz-json-1.0", host: new URL(base).host, "x-amz-date": date, "x-amz-target": `AmazonSQS.${action}` };
-  const sha256 = (text) => createHash("sha256").update(text).digest("hex");
-  const hmac = (key, text) => createHmac("sha256", key).update(text).digest();
-  const names = Object.keys(headers).join(";");
-  const canonical = ["POST", "/", "", ...Object.entries(headers).map((pair) => pair.join(":")), "", names, sha256(body)].join("\n");
-  const key = [...scope.split("/")].reduce(hmac, `AWS4${secret}`);
-  const signature = hmac(key, ["AWS4-HMAC-SHA256", date, scope, sha256(canonical)].join("\n")).toString("hex");
-  headers.authorization = `AWS4-HMAC-SHA256 Credential=${id}/${scope}, SignedHeaders=${names}, Signature=${signature}`;
-  const { status, text } = await ask(base, { method: "POST", path: "/", headers, body });
+  const QueueUrl = `${cluster.info.nodes[node][door]}/000000000000/${cluster.info.queue}`;
+  const { status, text } = await ask(node, door, sqsRequest({ id, secret }, action, { QueueUrl, ...parameters }));
   return { status, ...JSON.parse(text || "{}") };
 }
 
 /** An operation of SMQ at a node: the response's XML. */
-async function smq(node, method, path, body = "", door = "pull") {
-  const headers = { date: new Date().toUTCString(), "x-mns-version": "2015-06-06", ...(body && { "content-type": "text/xml" }) };
-  const text = [method, "", headers["content-type"] ?? "", headers.date, `x-mns-version:${headers["x-mns-version"]}`, path].join("\n");
-  headers.authorization = `MNS ${cluster.info.access_key.id}:${createHmac("sha1", cluster.info.access_key.secret).update(text).digest("base64")}`;
-  return ask(cluster.info.nodes[node][door], { method, path, headers, body });
-}
+const smq = (node, method, path, body = "", door = "pull") => ask(node, door, smqRequest(cluster.info.access_key, method, path, body));
 
 const messages = () => `/queues/${cluster.info.queue}/messages`;
 const handleOf = (text) => /<ReceiptHandle>(.*)<\/ReceiptHandle>/.exec(text)?.[1];
@@ -104,7 +76,7 @@ test("a leader's death between send, receive and delete loses nothing, and gives
   const leader = await cluster.waitLeader();
   const [one, two] = others(leader);
   // As SDKs do: what got no answer is asked again.
-  const again = (...call) => until(() => sqs(...call).then((r) => r.status < 500 && r));
+  const again = (...call) => until(() => sqs(...call).then((r) => r.status > 0 && r.status < 500 && r));
   await again(one, "SendMessage", { MessageBody: "held" });
   const held = await again(one, "ReceiveMessage", { VisibilityTimeout: 600 });
   await again(one, "SendMessage", { MessageBody: "waiting" });
