@@ -200,6 +200,7 @@ struct queue_live {
     uint64_t copy_publishers;
     uint64_t copy_subscribers;
     uint64_t tasks; /* connections that max-tasks counts */
+    uint64_t polls; /* calls that wait for a message */
 };
 void broker_queue_live(const struct broker *b,
                        const struct queue *q,

@@ -116,6 +116,7 @@ poll_begin(struct broker *b, struct part *part, struct call *call, uint64_t secs
     poll->timer.owner = poll;
     map_insert(&b->polls, &poll->in_polls, map_hash_u64(call->parcel.conn));
     list_push_back(&part->polls, &poll->in_part);
+    part->poll_count++;
     timer_set(b, &poll->timer, b->clock.time_ms + 1000 * secs);
 }
 
@@ -126,6 +127,7 @@ poll_take(struct broker *b, struct poll *poll)
     struct call *call = poll->call;
     timer_cancel(b, &poll->timer);
     list_remove(&poll->in_part);
+    poll->part->poll_count--;
     map_remove(&b->polls, &poll->in_polls);
     mem_free(poll);
     return call;

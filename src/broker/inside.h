@@ -45,6 +45,7 @@ struct part {
     struct tree room;             /* seats that have room, by number */
     struct tree saved;            /* seats, by (saved_ms, number) */
     struct list polls;            /* in the order in which they came */
+    uint64_t poll_count;          /* of those */
     bool is_polls_turn;           /* before those that have room */
     struct purge *purge;          /* or NULL */
     uint64_t purged_ms;           /* when the last one began; 0: none */

@@ -6,6 +6,8 @@
 
 #include <assert.h>
 
+#define BY_LEASE "lease" /* why a message is held that no session has */
+
 _Static_assert(STORY_MOST == TRAIL_MOST + 2, "a story has room for a whole trail");
 
 static void
@@ -46,7 +48,8 @@ add_present(struct message_story *story, const struct message *m)
     if (m->place == PLACE_HELD && newest != TRAIL_HELD)
         add(story, 0, m->holder->number, trail_name(TRAIL_HELD), "");
     if (m->place == PLACE_LEASED && newest != TRAIL_HELD)
-        add(story, 0, 0, trail_name(TRAIL_HELD), "");
+        add(story, m->deliveries == 1 ? m->given.first_ms : 0, 0,
+            trail_name(TRAIL_HELD), BY_LEASE);
     if (m->place == PLACE_DEAD && trail == NULL)
         add(story, m->dead_ms, 0, trail_name(TRAIL_NACKED), story_dead_reason(m));
 }
@@ -58,14 +61,16 @@ message_story(const struct message *m, uint64_t now_ms, struct message_story *re
     *ret_story = (struct message_story){
         .id = m->id,
         .place = place_name(m, now_ms),
+        .lease_until_ms = m->place == PLACE_LEASED ? m->until_ms : 0,
         .deliveries = m->deliveries,
         .dropped = trail == NULL ? 0 : trail->dropped,
     };
     add(ret_story, m->fields.received_ms, 0, "received", "");
     for (uint8_t i = 0; trail != NULL && i < trail->count; i++) {
         const struct trail_event *e = &trail->events[i];
+        bool is_lease = e->kind == TRAIL_HELD && e->session == 0;
         add(ret_story, e->at_ms, e->session, trail_name(e->kind),
-            trail_reason(e->kind));
+            is_lease ? BY_LEASE : trail_reason(e->kind));
     }
     add_present(ret_story, m);
 }

@@ -70,6 +70,12 @@ put_story(struct command *command,
                          story->dropped);
     }
     json_array_end(&w);
+    if (story->lease_until_ms != 0) {
+        char time[COMMAND_TIME_BYTES];
+        command_time(story->lease_until_ms, time);
+        json_put_u64(&w, "lease_until_ms", story->lease_until_ms);
+        bytes_printf(&command->text, "\n%-24s  the lease will end", time);
+    }
     json_object_end(&w);
 }
 

@@ -28,6 +28,8 @@ put_queue(struct json_writer *w, const struct node *n, const struct queue *q)
     json_put_string(w, "tier", q->tier == TIER_DEV ? "dev" : "standard");
     for (size_t i = 0; i < STATS_COLUMNS; i++)
         json_put_u64(w, columns[i], live.columns[i]);
+    json_put_u64(w, "leased", q->counts.leased);
+    json_put_u64(w, "polls", live.polls);
     json_put_u64(w, "memory_bytes", q->counts.memory_bytes);
     json_put_u64(w, "received_total", q->totals.received);
     json_put_u64(w, "delivered_total", q->totals.delivered);
@@ -95,6 +97,10 @@ run_queue_show(struct command *command)
         q->name, q->tier == TIER_DEV ? "dev" : "standard",
         (unsigned long long)q->counts.messages, (unsigned long long)q->counts.held,
         (unsigned long long)q->counts.dead, (unsigned long long)q->counts.memory_bytes);
+    struct queue_live live;
+    broker_queue_live(replica_broker(n->replica), q, &live);
+    bytes_printf(&command->text, "\nheld under a lease %llu, waiting polls %llu",
+                 (unsigned long long)q->counts.leased, (unsigned long long)live.polls);
     for (int i = 0; i < SETTING_COUNT; i++) {
         char value[COMMAND_SETTING_BYTES];
         command_format_setting(replica_state(n->replica), (enum setting_id)i,

@@ -95,6 +95,7 @@ take_queue(const struct broker *b,
     to->counts = q->counts;
     to->totals = q->totals;
     to->delayed = live.columns[7];
+    to->polls = live.polls;
     uint64_t elsewhere = q->counts.held + q->counts.dead + to->delayed;
     to->waiting = q->counts.messages > elsewhere ? q->counts.messages - elsewhere : 0;
     to->oldest_age_ms = oldest_age_ms(q, now_ms);
@@ -118,7 +119,7 @@ is_told(const struct state *s, const struct broker *b, const struct queue *q)
         return true;
     broker_queue_live(b, q, &live);
     return (q->counts.messages | q->counts.saved_sessions | q->totals.received |
-            q->totals.copy_received | live.tasks) != 0;
+            q->totals.copy_received | live.tasks | live.polls) != 0;
 }
 
 struct metrics *

@@ -45,6 +45,7 @@ struct metrics_queue {
     struct queue_totals totals;
     uint64_t waiting; /* ready to be delivered */
     uint64_t delayed;
+    uint64_t polls;
     uint64_t oldest_age_ms;  /* since receipt, of those that wait or are held */
     uint64_t backlog_age_ms; /* for how long the first in the line could have left */
     uint64_t max_messages;

@@ -47,12 +47,14 @@ put_queue(struct json_writer *w, const struct metrics *m, const struct metrics_q
     json_put_string(w, "queue", q->name);
     json_put_u64(w, "messages", q->counts.messages);
     json_put_u64(w, "held", q->counts.held);
+    json_put_u64(w, "leased", q->counts.leased);
     json_put_u64(w, "dead_letter", q->counts.dead);
     json_put_u64(w, "durable", q->counts.durable);
     json_put_u64(w, "saved_sessions", q->counts.saved_sessions);
     json_put_u64(w, "memory_bytes", q->counts.memory_bytes);
     if (m->replica.log.role == RLOG_LEADER) {
         json_put_u64(w, "delayed", q->delayed);
+        json_put_u64(w, "polls", q->polls);
         json_put_u64(w, "publishers", q->connections[0][ROLE_PUBLISHER]);
         json_put_u64(w, "subscribers", q->connections[0][ROLE_SUBSCRIBER]);
         json_put_u64(w, "administrators", q->connections[0][ROLE_ADMIN]);

@@ -15,7 +15,8 @@ struct story_event {
 
 struct message_story {
     struct uuid id;
-    const char *place; /* waiting, delayed, held, dead */
+    const char *place;       /* waiting, delayed, held, dead */
+    uint64_t lease_until_ms; /* 0: it is under no lease */
     uint32_t deliveries;
     uint32_t dropped; /* events between the first ones and the last ones */
     uint32_t count;

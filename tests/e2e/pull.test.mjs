@@ -1,8 +1,10 @@
 // The pull API on a cluster: messages go through its doors at any node, and a leader's death loses neither them nor
 // the leases of those who hold them. What each protocol says in detail is for tests/unit/sqs and smq.
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { after, before, test } from "node:test";
-import { Cluster, until } from "./lib.mjs";
+import { Cluster, program, until } from "./lib.mjs";
+import { get, scrape, value } from "./ops.mjs";
 import { HttpConnection, smqRequest, sqsRequest } from "./pull.mjs";
 
 let cluster;
@@ -47,6 +49,49 @@ test("a poll at a follower is woken by a WebSocket client's message", async () =
   const { Messages } = await polled;
   assert.deepEqual(Messages.map((m) => m.Body), ["woken"]);
   assert.equal((await sqs(one, "DeleteMessage", { ReceiptHandle: Messages[0].ReceiptHandle })).status, 200);
+});
+
+const printed = (...args) => execFileSync(program("ctl", "holdfastctl"), args, { encoding: "utf8" });
+
+test("leases and waiting polls are counted wherever an operator looks", async () => {
+  const node = cluster.info.nodes[(await cluster.waitLeader()) - 1];
+  const queue = "long-name-".repeat(8);
+  const { QueueUrl } = await sqs(0, "CreateQueue", { QueueName: queue });
+  const receive = (more) => sqs(0, "ReceiveMessage", { QueueUrl, VisibilityTimeout: 600, ...more });
+  const metrics = async (...names) => scrape(node).then((page) => names.map((name) => value(page, `holdfast_queue_${name}`, { queue })));
+  await sqs(0, "SendMessage", { QueueUrl, MessageBody: "counted" });
+  const [first] = (await receive()).Messages;
+  const polled = until(async () => (await receive({ WaitTimeSeconds: 20 })).Messages);
+  await until(async () => String(await metrics("leased_messages", "polls")) === "1,1");
+  assert.equal(value(await scrape(node), "holdfast_queue_messages", { queue, state: "held" }), 1);
+  const status = JSON.parse((await get(`${node.http}/status`)).text).queues.find((q) => q.queue === queue);
+  assert.deepEqual([status.held, status.leased, status.polls], [1, 1, 1]);
+  assert.match(printed("queue", "show", queue, "--socket", node.socket), /held 1,.*\nheld under a lease 1, waiting polls 1\n/);
+  assert.match(printed("top", "--count", "2", "--socket", node.socket), new RegExp(`^${queue} +1 +1 +0 +0 +0 +1$`, "m"));
+
+  await sqs(0, "ChangeMessageVisibility", { QueueUrl, ReceiptHandle: first.ReceiptHandle, VisibilityTimeout: 0 });
+  await sqs(0, "DeleteMessage", { QueueUrl, ReceiptHandle: (await polled)[0].ReceiptHandle });
+  await until(async () => String(await metrics("leased_messages", "polls", "returned_total", "redelivered_total", "acked_total")) === "0,0,1,1,1");
+});
+
+test("the history of a message has its leases, and when the present one will end", async () => {
+  const { MessageId } = await sqs(0, "SendMessage", { MessageBody: "told" });
+  const { socket, url } = cluster.info.nodes[0];
+  const receive = async () => (await sqs(0, "ReceiveMessage", { VisibilityTimeout: 600 })).Messages[0].ReceiptHandle;
+  function expect(...events) {
+    for (const way of [["--socket", socket, "--queue", cluster.info.queue], ["--url", url, "--ca", cluster.info.ca, "--login-file", `${cluster.dir}/logins.json`]]) {
+      const history = JSON.parse(printed("msg", "history", MessageId, "--json", ...way));
+      assert.deepEqual(history.events.slice(1).map((e) => `${e.event} ${e.reason}`), events);
+      assert.equal(Math.round((history.lease_until_ms - history.events.at(-1).at_ms) / 60000), 10);
+      assert.match(printed("msg", "history", MessageId, ...way), /Z +held \(lease\)\n\S+Z +the lease will end\n$/);
+    }
+  }
+  const ReceiptHandle = await receive();
+  expect("held lease");
+  await sqs(0, "ChangeMessageVisibility", { ReceiptHandle, VisibilityTimeout: 0 });
+  const second = await receive();
+  expect("returned released", "held lease");
+  await sqs(0, "DeleteMessage", { ReceiptHandle: second });
 });
 
 test("a wrong secret is refused at every node", async () => {

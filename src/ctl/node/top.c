@@ -1,5 +1,6 @@
 /* top: queues and nodes, asked for again and again. On a terminal a live view that q
  * ends; else one picture after the other. With --json a document a look. */
+#include "base/limits.h"
 #include "base/mem.h"
 #include "base/now.h"
 #include "ctl/cli/answer.h"
@@ -10,14 +11,13 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <termios.h>
 #include <time.h>
 #include <unistd.h>
 
-#define QUEUES_MAX  512 /* whose rates are known */
-#define NAME_BYTES  64
 #define KEY_QUIT    'q'
 #define HOME_CLEAR  "\033[H"
 #define CLEAR_BELOW "\033[J"
@@ -27,14 +27,14 @@
 
 /* What a queue's totals were at the last look. */
 struct past {
-    char name[NAME_BYTES];
+    char name[LIMIT_QUEUE_NAME_BYTES + 1];
     uint64_t received;
     uint64_t acked;
 };
 
 struct top {
     const struct options *o;
-    struct past *past;
+    struct past *past; /* by name */
     size_t past_count;
     struct past *next; /* being filled */
     size_t next_count;
@@ -100,6 +100,12 @@ struct rates {
     uint64_t out;
 };
 
+static int
+compare_names(const void *a, const void *b)
+{
+    return strcmp(((const struct past *)a)->name, ((const struct past *)b)->name);
+}
+
 static struct rates
 rates_of(struct top *t, const struct json_object *q)
 {
@@ -107,18 +113,16 @@ rates_of(struct top *t, const struct json_object *q)
     uint64_t received = answer_u64(q, "received_total");
     uint64_t acked = answer_u64(q, "acked_total");
     struct rates r = {.is_known = false};
-    if (name.size >= NAME_BYTES)
+    if (name.size == 0 || name.size > LIMIT_QUEUE_NAME_BYTES ||
+        t->next_count == LIMIT_QUEUES)
         return r;
-    for (size_t i = 0; i < t->past_count; i++)
-        if (slice_equal(name, slice_from_text(t->past[i].name)))
-            r.is_known = rate(t, t->past[i].received, received, &r.in) &&
-                         rate(t, t->past[i].acked, acked, &r.out);
-    if (t->next_count < QUEUES_MAX) {
-        struct past *p = &t->next[t->next_count++];
-        *p = (struct past){.received = received, .acked = acked};
-        if (name.size > 0)
-            memcpy(p->name, name.data, name.size);
-    }
+    struct past *now = &t->next[t->next_count++];
+    *now = (struct past){.received = received, .acked = acked};
+    memcpy(now->name, name.data, name.size);
+    const struct past *before =
+        bsearch(now, t->past, t->past_count, sizeof *now, compare_names);
+    r.is_known = before != NULL && rate(t, before->received, received, &r.in) &&
+                 rate(t, before->acked, acked, &r.out);
     return r;
 }
 
@@ -126,6 +130,7 @@ static void
 turn_past(struct top *t)
 {
     struct past *old = t->past;
+    qsort(t->next, t->next_count, sizeof *t->next, compare_names);
     t->past = t->next;
     t->past_count = t->next_count;
     t->past_ms = t->now_ms;
@@ -169,7 +174,8 @@ put_queues(struct top *t, size_t width, struct bytes *out)
         grid_put_u64(&g, answer_u64(&q, "dead_letter"));
         put_rate(&g, r.is_known, r.in);
         put_rate(&g, r.is_known, r.out);
-        grid_put_u64(&g, answer_u64(&q, "publishers") + answer_u64(&q, "subscribers"));
+        grid_put_u64(&g, answer_u64(&q, "publishers") + answer_u64(&q, "subscribers") +
+                             answer_u64(&q, "polls"));
     }
     if (is_there)
         grid_write(&g, width, out);
@@ -390,8 +396,8 @@ ctl_top(const struct options *o, int argc, char **argv)
     struct termios old;
     (void)argc;
     (void)argv;
-    t.past = mem_calloc(QUEUES_MAX, sizeof *t.past);
-    t.next = mem_calloc(QUEUES_MAX, sizeof *t.next);
+    t.past = mem_calloc(LIMIT_QUEUES, sizeof *t.past);
+    t.next = mem_calloc(LIMIT_QUEUES, sizeof *t.next);
     t.is_view = !o->is_json && isatty(STDOUT_FILENO) != 0 &&
                 isatty(STDIN_FILENO) != 0 && tcgetattr(STDIN_FILENO, &old) == 0;
     hold_signals();

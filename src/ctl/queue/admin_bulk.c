@@ -347,6 +347,12 @@ print_history(const struct admin *a)
         at += size + 1;
     }
     json_array_end(&w);
+    const struct json_member *until = json_find(&a->fields, "leaseuntil");
+    if (until != NULL) {
+        json_put_u64(&w, "lease_until_ms", answer_u64(&a->fields, "leaseuntil"));
+        put_time(until->value, &text);
+        bytes_put_text(&text, "the lease will end");
+    }
     json_object_end(&w);
     ctl_answer(a->options, slice_of(json.data, json.size),
                slice_of(text.data, text.size));

@@ -249,6 +249,8 @@ put_story(const struct message_story *story, struct bytes *out)
     bytes_printf(out, ",\"place\":\"%s\"", story->place);
     put_number_field(out, ",\"deliveries\":", story->deliveries);
     put_number_field(out, ",\"dropped\":", story->dropped);
+    if (story->lease_until_ms != 0)
+        put_number_field(out, ",\"leaseuntil\":", story->lease_until_ms);
     bytes_put_text(out, ",\"csv\":\"");
     for (uint32_t i = 0; i < story->count; i++) {
         const struct story_event *e = &story->events[i];
