@@ -18,6 +18,7 @@
 #include "broker/login.h"
 #include "broker/part.h"
 #include "broker/publish.h"
+#include "broker/runner.h"
 #include "broker/session.h"
 #include "broker/settle.h"
 #include "broker/stats.h"
@@ -181,6 +182,9 @@ fire(struct broker *b, struct timer *timer)
         break;
     case TIMER_POLL:
         poll_end(b, timer->owner);
+        break;
+    case TIMER_RUN:
+        runner_step(b, timer->owner);
         break;
     case TIMER_PUSH:
         admin_push(b, timer->owner);

@@ -51,15 +51,17 @@ call_handle(struct broker *b, struct call *call)
     case CALL_PURGE:
         call_purge(b, part_of(q), call);
         return;
+    case CALL_MOVE_START:
+    case CALL_MOVE_LIST:
+    case CALL_MOVE_CANCEL:
+        call_move(b, part_of(q), call);
+        return;
     case CALL_QUEUE_CREATE:
     case CALL_QUEUE_SET:
     case CALL_QUEUE_GET:
     case CALL_QUEUE_DELETE:
     case CALL_QUEUE_LIST:
     case CALL_QUEUE_SOURCES:
-    case CALL_MOVE_START:
-    case CALL_MOVE_LIST:
-    case CALL_MOVE_CANCEL:
         break;
     }
     call_refuse(b, call, FAILURE_COMMAND);

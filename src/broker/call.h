@@ -5,6 +5,7 @@
  *   call_receive.c  RECEIVE and PEEK, and those that wait for messages
  *   call_settle.c   DELETE and EXTEND
  *   call_purge.c    PURGE
+ *   call_move.c     START, LIST and CANCEL of moves
  *   call_queue.c    CREATE, SET, GET, DELETE, LIST and SOURCES of queues */
 #ifndef HF_BROKER_CALL_H
 #define HF_BROKER_CALL_H
@@ -24,6 +25,7 @@ void call_send(struct broker *b, struct part *part, struct call *call);
 void call_receive(struct broker *b, struct part *part, struct call *call);
 void call_settle(struct broker *b, struct part *part, struct call *call);
 void call_purge(struct broker *b, struct part *part, struct call *call);
+void call_move(struct broker *b, struct part *part, struct call *call);
 void call_queue(struct broker *b, struct call *call);
 /* tag: the last batch that the answer rests on. */
 void call_answer(struct broker *b, struct call *call, uint64_t tag);

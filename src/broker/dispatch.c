@@ -183,8 +183,7 @@ dispatch(struct broker *b, struct part *part)
     while (is_wanted(part) &&
            (m = waiting_ready(part->queue, b->clock.time_ms)) != NULL) {
         if (b->assigns_left == 0) {
-            if (!list_is_linked(&part->in_dirty))
-                list_push_back(&b->dirty, &part->in_dirty);
+            dispatch_soon(b, part);
             return;
         }
         b->assigns_left--;
@@ -192,6 +191,13 @@ dispatch(struct broker *b, struct part *part)
     }
     if (list_is_linked(&part->in_dirty))
         list_remove(&part->in_dirty);
+}
+
+void
+dispatch_soon(struct broker *b, struct part *part)
+{
+    if (!list_is_linked(&part->in_dirty))
+        list_push_back(&b->dirty, &part->in_dirty);
 }
 
 void

@@ -17,6 +17,8 @@ struct seat;
 
 /* Assigns while a message and room are there, at most the turn's share. */
 void dispatch(struct broker *b, struct part *part);
+/* The same in the next turn at the latest. */
+void dispatch_soon(struct broker *b, struct part *part);
 /* Goes on where the last turn stopped. */
 void dispatch_dirty(struct broker *b);
 /* Capacity, what it holds, what is unsent or the connection has changed: emits what may

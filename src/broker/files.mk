@@ -9,6 +9,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/broker.c src/broker/broker.h \
 	src/broker/bulk.c \
 	src/broker/call.c src/broker/call.h \
+	src/broker/call_move.c \
 	src/broker/call_purge.c \
 	src/broker/call_queue.c \
 	src/broker/call_receive.c \
@@ -29,6 +30,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/part.c src/broker/part.h \
 	src/broker/pass_on.c \
 	src/broker/publish.c src/broker/publish.h \
+	src/broker/runner.c src/broker/runner.h \
 	src/broker/session.c src/broker/session.h \
 	src/broker/settle.c src/broker/settle.h \
 	src/broker/stats.c src/broker/stats.h \

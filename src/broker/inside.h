@@ -52,6 +52,7 @@ struct part {
     struct uuid dead_seen;        /* expiry has looked at dead letters up to here */
     struct list_node in_dirty;    /* linked: there may be something to dispatch */
     struct timer timers[PART_TIMERS];
+    struct runner *runners[RUN_KINDS]; /* or NULL */
     uint64_t logged_in[QUEUE_TYPE_COUNT][ROLE_COUNT];
     uint64_t tasks; /* the sum of these */
     uint64_t delayed;

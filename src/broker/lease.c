@@ -3,6 +3,7 @@
 #include "broker/lease.h"
 
 #include "broker/delay.h"
+#include "broker/dispatch.h"
 #include "broker/inside.h"
 #include "broker/timer.h"
 #include "queue/leased.h"
@@ -18,8 +19,7 @@ note_waits(void *ctx, struct message *m)
     struct broker *b = ctx;
     struct part *part = part_of(m->queue);
     delay_message_waits(b, part, m);
-    if (!list_is_linked(&part->in_dirty))
-        list_push_back(&b->dirty, &part->in_dirty);
+    dispatch_soon(b, part);
 }
 
 struct returning

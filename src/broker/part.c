@@ -7,6 +7,7 @@
 #include "broker/expiry.h"
 #include "broker/inside.h"
 #include "broker/lease.h"
+#include "broker/runner.h"
 #include "broker/session.h"
 #include "broker/stats.h"
 #include "broker/timer.h"
@@ -67,6 +68,7 @@ part_new(struct broker *b, struct queue *q)
     sessions_schedule(b, part);
     leases_schedule(b, part);
     expiry_schedule(b, part);
+    runners_begin(b, part);
     stats_begin(b, part);
     return part;
 }
@@ -78,6 +80,7 @@ part_free(struct broker *b, struct part *part)
     assert(list_is_empty(&part->clients) && list_is_empty(&part->copy_subscribers));
     polls_drop(b, part);
     purge_drop(part);
+    runners_drop(b, part);
     delays_end(b, part);
     for (struct tree_node *n = tree_first(&q->line); n != NULL; n = tree_next(n)) {
         struct session *x = CONTAINER_OF(n, struct session, in_line);

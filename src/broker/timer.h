@@ -16,6 +16,7 @@ enum timer_kind {
     TIMER_EXPIRY, /* a part: what is kept for a time is looked at */
     TIMER_PUSH,   /* a connection: live statistics */
     TIMER_POLL,   /* a poll: it has waited long enough */
+    TIMER_RUN,    /* a runner: its next step */
 };
 #define PART_TIMERS TIMER_PUSH /* the first ones are a part's */
 

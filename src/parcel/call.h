@@ -122,26 +122,6 @@ struct call_queue {
     uint64_t dead; /* its own dead letters, that stay with it */
 };
 
-enum run_state {
-    RUN_RUNNING,
-    RUN_DONE,
-    RUN_CANCELLING,
-    RUN_CANCELLED,
-    RUN_FAILED,
-};
-
-struct call_run {
-    struct uuid id; /* the task's handle */
-    enum run_state state;
-    uint32_t rate; /* messages a second at most; 0: as fast as it goes */
-    uint64_t moved;
-    uint64_t total; /* to be moved, when it began */
-    uint64_t started_ms;
-    uint16_t failure; /* a failure code, 0: none */
-    char source[CALL_NAME_BYTES + 1];
-    char target[CALL_NAME_BYTES + 1]; /* "": each to where it came from */
-};
-
 struct call {
     struct parcel parcel; /* kind PARCEL_CALL; conn: who gets the reply */
     enum call_verb verb;
@@ -198,7 +178,7 @@ struct call {
     struct bytes names;
     bool has_more;
     /* LIST: the newest first; START and CANCEL: that one. run_count; owned. */
-    struct call_run *runs;
+    struct queue_run *runs;
     uint32_t run_count;
 };
 

@@ -142,7 +142,12 @@ enum failure_kind {
       "The message needs a dedupid: the queue makes none of bodies.")                  \
     X(FAILURE_PURGED, 611, CONFLICT,                                                   \
       "The queue was purged less than a minute ago.")                                  \
-    X(FAILURE_NO_SOURCE, 612, CONFLICT, "No queue's dead letters come here.")
+    X(FAILURE_NO_SOURCE, 612, CONFLICT, "No queue's dead letters come here.")          \
+    /* Why a run has failed */                                                         \
+    X(FAILURE_NO_ORIGIN, 613, ABSENT,                                                  \
+      "Some messages stayed: they are no dead letters, or their queue is gone.")       \
+    X(FAILURE_TARGET_FULL, 614, CONFLICT,                                              \
+      "The queue that messages should go to was full for five minutes.")
 /* clang-format on */
 
 #define FAILURE_LINE(name, number, kind, text) name = number,

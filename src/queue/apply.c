@@ -11,6 +11,7 @@
 #include "queue/dedup.h"
 #include "queue/journal.h"
 #include "queue/level.h"
+#include "queue/run.h"
 #include "queue/sweep.h"
 #include "queue/trail.h"
 
@@ -251,6 +252,12 @@ apply_in_queue(struct state *s,
     case RECORD_LEASES_OVER:
     case RECORD_DEDUPS_FORGET:
         apply_to_many(s, q, record, now_ms);
+        break;
+    case RECORD_RUN_SET:
+        run_set(s, q, &record->run);
+        break;
+    case RECORD_RUN_STEP:
+        run_step(s, q, &record->step, now_ms);
         break;
     case RECORD_STATS_ROW:
         queue_add_stats(s, q, &record->stats);

@@ -11,6 +11,7 @@
 #include "queue/dedup.h"
 #include "queue/history.h"
 #include "queue/level.h"
+#include "queue/run.h"
 
 uint64_t
 digest_mix_bytes(uint64_t h, struct slice s)
@@ -67,6 +68,7 @@ mix_queue(uint64_t h, const struct queue *q, uint32_t level)
             h = mix_login(digest_mix(h, q->kept_logins[i].until_ms),
                           &q->kept_logins[i].login);
     }
+    h = digest_runs(h, q);
     h = digest_mix(h, q->next_session);
     h = digest_mix(h, q->line.count);
     for (struct tree_node *n = tree_first(&q->line); n != NULL; n = tree_next(n))

@@ -28,6 +28,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/record_fields.h \
 	src/queue/returning.c \
 	src/queue/rollback.c \
+	src/queue/run.c src/queue/run.h \
 	src/queue/salvage.c src/queue/salvage.h \
 	src/queue/session.c \
 	src/queue/settings.c src/queue/settings.h \

@@ -21,6 +21,7 @@
 #include "queue/image_format.h"
 #include "queue/level.h"
 #include "queue/place.h"
+#include "queue/run.h"
 #include "queue/trail.h"
 
 #include <assert.h>
@@ -184,6 +185,10 @@ write_queue(struct image *image, const struct queue *q)
     write_frame(image, IMAGE_QUEUE, slice_of(NULL, 0));
     image->counts.queues++;
     write_kept_logins(image, q);
+    for (uint32_t i = 0; q->runs != NULL && i < q->runs->count; i++) {
+        run_encode(b, &q->runs->all[i]);
+        write_frame(image, IMAGE_RUN, slice_of(NULL, 0));
+    }
     for (struct tree_node *n = tree_first(&q->line); n != NULL; n = tree_next(n))
         write_session(image, CONTAINER_OF(n, struct session, in_line));
     write_history(image, q, false);

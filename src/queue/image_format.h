@@ -18,9 +18,9 @@
 #define IMAGE_FRAME_BYTES_MAX    (LIMIT_ENTRY_BYTES + 1024)
 
 /* In this order of first appearance: the level (version 2), access keys (level 5), each
- * queue with its kept logins (level 3), sessions and history, then all messages in any
- * order, each with its trail (version 2) and what is known of its deliveries (level 5)
- * after it, and dedupids (level 5) among them, then the trailer. */
+ * queue with its kept logins (level 3), runs (level 6), sessions and history, then all
+ * messages in any order, each with its trail (version 2) and what is known of its
+ * deliveries (level 5) after it, and dedupids (level 5) among them, then the trailer. */
 enum image_frame {
     IMAGE_QUEUE = 1,
     IMAGE_SESSION = 2,
@@ -33,6 +33,7 @@ enum image_frame {
     IMAGE_GIVEN = 9,
     IMAGE_ACCESS = 10,
     IMAGE_DEDUP = 11,
+    IMAGE_RUN = 12,
 };
 
 struct image_counts {

@@ -18,6 +18,7 @@
 #include "queue/image_spot.h"
 #include "queue/level.h"
 #include "queue/place.h"
+#include "queue/run.h"
 #include "queue/trail.h"
 
 #include <assert.h>
@@ -387,8 +388,7 @@ load_frame(struct image_loader *l, struct slice unit)
     uint8_t type = unit.data[0];
     struct reader r = reader_of(slice_of(unit.data + IMAGE_FRAME_HEAD_BYTES,
                                          unit.size - IMAGE_FRAME_HEAD_BYTES));
-    if (l->has_trailer || type < IMAGE_QUEUE || type > IMAGE_DEDUP ||
-        (l->needs_level && type != IMAGE_LEVEL))
+    if (l->has_trailer || (l->needs_level && type != IMAGE_LEVEL))
         return ST_CORRUPT;
     switch ((enum image_frame)type) {
     case IMAGE_QUEUE:
@@ -413,6 +413,8 @@ load_frame(struct image_loader *l, struct slice unit)
         return load_access(l, &r);
     case IMAGE_DEDUP:
         return image_dedup_get(l->state, &r, &l->messages_digest);
+    case IMAGE_RUN:
+        return image_run_get(l->state, l->queue, &r);
     }
     return ST_CORRUPT;
 }

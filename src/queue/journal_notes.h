@@ -28,6 +28,7 @@ enum note_kind {
     NOTE_TRAIL,  /* a message had one event less */
     NOTE_ACCESS, /* an access key was another one, or none */
     NOTE_DEDUP,  /* a dedupid was there, or was not */
+    NOTE_RUNS,   /* a queue had other runs */
 };
 
 struct note {
@@ -85,6 +86,10 @@ struct note {
             struct dedup *dedup; /* owned unless is_new */
             bool is_new;
         } dedup;
+        struct {
+            struct queue *queue;
+            struct runs *old; /* owned */
+        } runs;
         struct {
             struct message *message;
             struct trail_event lost;

@@ -107,12 +107,33 @@ void
 message_release(struct state *s, struct message *m, uint64_t order, uint64_t now_ms)
 {
     assert(m->place == PLACE_HELD || m->place == PLACE_DEAD);
-    bool is_dead = m->place == PLACE_DEAD;
+    if (m->place == PLACE_DEAD) {
+        message_redrive(s, m, m->queue, order, now_ms);
+        return;
+    }
     struct message_spot spot = message_waits_at(m, order, now_ms);
-    if (is_dead && s->level >= HF_LEVEL_SWEEPS)
+    struct trail_event event = {now_ms, message_holder(m), TRAIL_RELEASED};
+    message_move(s, m, &spot, &event);
+}
+
+void
+message_redrive(struct state *s,
+                struct message *m,
+                struct queue *to,
+                uint64_t order,
+                uint64_t now_ms)
+{
+    assert(m->place == PLACE_DEAD || m->place == PLACE_WAITING);
+    struct message_spot spot = message_waits_at(m, order, now_ms);
+    if (s->level >= HF_LEVEL_SWEEPS)
         spot.deliveries = spot.given.deliveries_before = 0;
-    uint8_t kind = is_dead ? TRAIL_REDRIVEN : TRAIL_RELEASED;
-    struct trail_event event = {now_ms, message_holder(m), kind};
+    if (to != m->queue) {
+        spot.queue = to;
+        spot.given.origin = 0;
+        spot.given.first_ms = 0;
+        spot_void_handle(&spot);
+    }
+    struct trail_event event = {now_ms, 0, TRAIL_REDRIVEN};
     message_move(s, m, &spot, &event);
 }
 

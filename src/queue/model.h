@@ -15,6 +15,7 @@
 struct dedup;
 struct history;
 struct keys;
+struct runs;
 struct trail;
 
 enum place {
@@ -110,6 +111,7 @@ struct queue_totals {
     uint64_t nacked;
     uint64_t returned; /* given back by sessions and leases that ended */
     uint64_t redriven;
+    uint64_t runs_failed;
     uint64_t deleted; /* by administrators, purges and expiry */
     uint64_t dead_for[DEAD_REASONS];
 };
@@ -139,6 +141,7 @@ struct queue {
     struct tree line;      /* sessions by number */
     struct map dedups;     /* queue/dedup.h */
     struct tree dedup_order;
+    struct runs *runs;   /* queue/run.h, or NULL */
     uint64_t next_order; /* above every order ever used here */
     uint64_t next_session;
     struct queue_counts counts;

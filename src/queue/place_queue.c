@@ -153,6 +153,7 @@ queue_unpin(struct state *s, struct queue *q)
     free_messages(s, &q->dead);
     free_sessions(q);
     dedups_fini(q);
+    mem_free(q->runs);
     map_fini(&q->by_id);
     map_fini(&q->by_session);
     map_fini(&q->by_prev);

@@ -8,6 +8,7 @@
 #include "base/limits.h"
 #include "queue/access.h"
 #include "queue/level.h"
+#include "queue/run.h"
 
 #include <assert.h>
 #include <string.h>
@@ -253,6 +254,13 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
     case RECORD_DEDUPS_FORGET:
         assert(record->count > 0 && record->count <= LIMIT_SWEEP_MESSAGES);
         bytes_put_u32(out, record->count);
+        break;
+    case RECORD_RUN_SET:
+        run_encode(out, &record->run);
+        break;
+    case RECORD_RUN_STEP:
+        bytes_put(out, record->step.id.b, UUID_SIZE);
+        bytes_put_slice(out, record->step.moves);
         break;
     case RECORD_STATS_ROW:
         put_row(out, record->stats.at_secs, record->stats.columns, STATS_COLUMNS);

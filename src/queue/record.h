@@ -43,6 +43,8 @@ struct record {
         struct record_leases_over over;
         struct record_return back;
         struct record_sweep sweep;
+        struct queue_run run;
+        struct record_run_step step;
         struct record_stats_row stats;
         struct record_usage_row usage;
         struct {

@@ -8,6 +8,7 @@
 
 #include "base/limits.h"
 #include "queue/access.h"
+#include "queue/run.h"
 #include "queue/sweep.h"
 
 #include <string.h>
@@ -315,6 +316,12 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
         record->count = read_u32(r);
         return record->count == 0 || record->count > LIMIT_SWEEP_MESSAGES ? ST_CORRUPT
                                                                           : ST_OK;
+    case RECORD_RUN_SET:
+        run_decode(r, &record->run);
+        return ST_OK;
+    case RECORD_RUN_STEP:
+        run_step_decode(r, &record->step);
+        return ST_OK;
     case RECORD_STATS_ROW:
         record->stats.at_secs = get_row(r, record->stats.columns, STATS_COLUMNS);
         return ST_OK;

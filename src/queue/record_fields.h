@@ -3,6 +3,7 @@
 #ifndef HF_QUEUE_RECORD_FIELDS_H
 #define HF_QUEUE_RECORD_FIELDS_H
 
+#include "base/limits.h"
 #include "base/uuid.h"
 #include "queue/login.h"
 #include "queue/message_fields.h"
@@ -46,6 +47,9 @@ enum record_type {
     RECORD_DEDUPS_FORGET = 37, /* the oldest dedupids of a queue */
     RECORD_ACCESS_SET = 40,    /* an access key, new or with other fields */
     RECORD_ACCESS_DELETE = 41,
+    /* From HF_LEVEL_RUNS on: */
+    RECORD_RUN_SET = 43,  /* a run starts or ends */
+    RECORD_RUN_STEP = 44, /* it moves some messages */
     RECORD_TYPE_COUNT
 };
 
@@ -139,6 +143,44 @@ struct record_sweep {
     uint64_t before_ms; /* of dead ones: died before; 0 any */
     struct slice key;   /* publisherkey; empty: any */
     uint64_t order; /* REDRIVE_SOME: of the first one; the next ones follow by one */
+};
+
+enum run_kind {
+    RUN_REDRIVE, /* the queue's own dead letters wait again */
+    RUN_MOVE,    /* what waits goes to another queue */
+    RUN_KINDS
+};
+
+enum run_state {
+    RUN_RUNNING,
+    RUN_FINISHED,
+    RUN_CANCELLED,
+    RUN_FAILED,
+};
+
+/* A run (queue/run.h): in its record, in the state, and for whoever asks. */
+struct queue_run {
+    struct uuid id;
+    enum run_kind kind;
+    enum run_state state;
+    uint16_t failure; /* RUN_FAILED: of parcel/failure.h; else 0 */
+    uint32_t rate;    /* messages a second at most; 0: no limit */
+    uint64_t started_ms;
+    uint64_t ended_ms; /* 0 while it runs */
+    uint64_t moved;
+    uint64_t total;     /* dead or ready at its start, whatever their key and reason */
+    uint64_t before_ms; /* it takes those that died, or became ready, before */
+    uint8_t reasons;    /* these three as in struct record_sweep */
+    uint8_t key_size;
+    uint8_t key[LIMIT_KEY_BYTES];
+    uint32_t target; /* RUN_MOVE: a queue's number; 0: each to where it died */
+    char
+        target_name[LIMIT_QUEUE_NAME_BYTES + 1]; /* to be shown, also when it is gone */
+};
+
+struct record_run_step {
+    struct uuid id;     /* of the run */
+    struct slice moves; /* of each message its id and its new order */
 };
 
 #define STATS_COLUMNS 9

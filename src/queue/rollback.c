@@ -38,6 +38,9 @@ forget(struct state *s, const struct note *note)
         if (!note->dedup.is_new)
             mem_free(note->dedup.dedup);
         break;
+    case NOTE_RUNS:
+        mem_free(note->runs.old);
+        break;
     case NOTE_TRIM:
         history_free(note->history.cut);
         break;
@@ -155,6 +158,10 @@ undo(struct state *s, const struct note *note)
         break;
     case NOTE_DEDUP:
         undo_dedup(s, note->dedup.queue, note->dedup.dedup, note->dedup.is_new);
+        break;
+    case NOTE_RUNS:
+        mem_free(note->runs.queue->runs);
+        note->runs.queue->runs = note->runs.old;
         break;
     case NOTE_LEVEL:
         s->level = note->level.old;

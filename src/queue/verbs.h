@@ -31,10 +31,16 @@ void message_lease(struct state *s,
  * number. */
 void
 message_extend(struct state *s, struct message *m, const struct record_lease *lease);
-/* A held or a dead one: back among the waiting ones with a new order and ready time.
- * From level 2 on, the deliveries of a dead one count from zero again. */
+/* A held or a dead one: back among the waiting ones with a new order and ready time. */
 void
 message_release(struct state *s, struct message *m, uint64_t order, uint64_t now_ms);
+/* A dead letter, of its own queue or one that waits in another: it waits in the queue
+ * `to` like a new one. From level 2 on, its deliveries count from zero again. */
+void message_redrive(struct state *s,
+                     struct message *m,
+                     struct queue *to,
+                     uint64_t order,
+                     uint64_t now_ms);
 /* Ack, delete, DLQ delete: gone. */
 void message_remove(struct state *s, struct message *m);
 /* A damaged one is dead as that, whatever the reason. */

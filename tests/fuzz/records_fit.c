@@ -5,6 +5,7 @@
 #include "queue/access.h"
 #include "queue/leased.h"
 #include "queue/level.h"
+#include "queue/run.h"
 #include "queue/sweep.h"
 
 #include <string.h>
@@ -200,6 +201,39 @@ fit_sweep(const struct queue *q, struct record_sweep *fields)
     return count > 0 && (!fields->is_redrive || bend_order(q, &fields->order));
 }
 
+static bool
+fit_run(const struct state *s, const struct queue *q, struct queue_run *run)
+{
+    fit_bend_id(&run->id);
+    run->moved %= UINT32_MAX; /* steps add to it */
+    return s->level >= HF_LEVEL_RUNS &&
+           (run->state != RUN_RUNNING ||
+            run_running(q, run->kind) == run_by_id(q, &run->id));
+}
+
+/* Its first move alone. */
+static bool
+fit_step(struct fit *fit, const struct queue *q, struct record_run_step *step)
+{
+    struct uuid id;
+    uint64_t order = get_u64(step->moves.data + UUID_SIZE);
+    memcpy(id.b, step->moves.data, UUID_SIZE);
+    fit_bend_id(&id);
+    fit_bend_id(&step->id);
+    const struct queue_run *run = run_by_id(q, &step->id);
+    const struct message *m = queue_message(q, &id);
+    if (run == NULL || run->state != RUN_RUNNING || m == NULL || !run_takes(run, m))
+        return false;
+    const struct queue *to = run_destination(fit->state, run, m);
+    if (to == NULL || (to != q && queue_message(to, &id) != NULL) ||
+        !bend_order(to, &order))
+        return false;
+    memcpy(fit->move, id.b, UUID_SIZE);
+    put_u64(fit->move + UUID_SIZE, order);
+    step->moves = slice_of(fit->move, sizeof fit->move);
+    return true;
+}
+
 /* Rows come in time order. */
 static bool
 fit_row(struct fit *fit, uint64_t *at_secs)
@@ -247,7 +281,11 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
         return fit_return(fit->state, q, &record->back);
     case RECORD_DEDUPS_FORGET:
         record->count %= (uint32_t)q->dedups.count + 1;
-        return true;
+        return record->count > 0;
+    case RECORD_RUN_SET:
+        return fit_run(fit->state, q, &record->run);
+    case RECORD_RUN_STEP:
+        return fit_step(fit, q, &record->step);
     case RECORD_STATS_ROW:
         return fit_row(fit, &record->stats.at_secs);
     case RECORD_USAGE_ROW:

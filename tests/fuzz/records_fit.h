@@ -6,11 +6,13 @@
 #ifndef HF_TESTS_RECORDS_FIT_H
 #define HF_TESTS_RECORDS_FIT_H
 
+#include "queue/run.h"
 #include "queue/state.h"
 
 struct fit {
     struct state *state;
-    uint64_t row_secs; /* of the last row */
+    uint64_t row_secs;            /* of the last row */
+    uint8_t move[RUN_MOVE_BYTES]; /* what the last step of a run borrows */
 };
 
 /* Ids are made few, so that records meet each other. */

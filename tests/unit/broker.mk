@@ -21,6 +21,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_queues.c \
 	tests/unit/broker/test_room.c \
 	tests/unit/broker/test_rows.c \
+	tests/unit/broker/test_runs.c \
 	tests/unit/broker/test_send.c \
 	tests/unit/broker/world.c tests/unit/broker/world.h
 tests_unit_test_broker_LDADD = $(BROKER_LIBS) $(UNIT_LIBS)

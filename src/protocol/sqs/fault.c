@@ -103,8 +103,6 @@ fault_of_code(uint16_t code)
     switch (code) {
     case 0:
         return sqs_fine();
-    case FAILURE_COMMAND:
-        return sqs_refuse(FAULT_ACTION, NULL);
     case FAILURE_NO_QUEUE:
         return sqs_refuse(FAULT_NO_QUEUE, NULL);
     case FAILURE_QUEUE_DIFFERS:

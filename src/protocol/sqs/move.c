@@ -22,6 +22,11 @@ move_start_ask(struct asking *a)
     if (target.size > 0 &&
         (access_rights(a->signer.key, target) & (ACCESS_PUBLISH | ACCESS_MANAGE)) == 0)
         return sqs_ask_refuse(FAULT_DENIED, NULL);
+    if (target.size > 0 &&
+        (sqs_is_fifo(target) != a->is_fifo || slice_equal(target, a->queue)))
+        return sqs_ask_refuse(
+            FAULT_PARAMETER,
+            "The destination is another queue, and FIFO if and only if the source is.");
     struct call *call = call_new(CALL_MOVE_START, a->x->conn, a->queue, 0);
     if (call == NULL)
         return sqs_ask_call(NULL);
@@ -67,11 +72,11 @@ put_arn(struct answering *b, const char *name, const char *queue)
 }
 
 static void
-put_handle(struct answering *b, const struct call_run *run)
+put_handle(struct answering *b, const char *source, const struct queue_run *run)
 {
     struct bytes *text = &b->tools->scratch;
     bytes_clear(text);
-    task_format(&run->id, run->source, text);
+    task_format(&run->id, source, text);
     output_text(&b->out, "TaskHandle", slice_of(text->data, text->size));
 }
 
@@ -79,34 +84,41 @@ static const char *
 state_name(enum run_state state)
 {
     static const char *const names[] = {
-        [RUN_RUNNING] = "RUNNING",       [RUN_DONE] = "COMPLETED",
-        [RUN_CANCELLING] = "CANCELLING", [RUN_CANCELLED] = "CANCELLED",
+        [RUN_RUNNING] = "RUNNING",
+        [RUN_FINISHED] = "COMPLETED",
+        [RUN_CANCELLED] = "CANCELLED",
         [RUN_FAILED] = "FAILED",
     };
     return names[state];
 }
 
+/* The service's own names, where it has one. */
+static const char *
+failure_reason(uint16_t failure)
+{
+    if (failure == FAILURE_NO_TARGET)
+        return fault_info(FAULT_NO_QUEUE)->code;
+    return failure == FAILURE_NO_ORIGIN ? "CouldNotDetermineMessageSource"
+                                        : failure_text(failure);
+}
+
 static void
-put_run(struct answering *b, const struct call_run *run)
+put_run(struct answering *b, const char *source, const struct queue_run *run)
 {
     struct sqs_output *o = &b->out;
     output_item_begin(o, "Result");
     if (run->state == RUN_RUNNING)
-        put_handle(b, run);
+        put_handle(b, source, run);
     output_string(o, "Status", state_name(run->state));
-    put_arn(b, "SourceArn", run->source);
-    if (run->target[0] != '\0')
-        put_arn(b, "DestinationArn", run->target);
+    put_arn(b, "SourceArn", source);
+    if (run->target_name[0] != '\0')
+        put_arn(b, "DestinationArn", run->target_name);
     if (run->rate > 0)
         output_number(o, "MaxNumberOfMessagesPerSecond", run->rate);
     output_number(o, "ApproximateNumberOfMessagesMoved", run->moved);
     output_number(o, "ApproximateNumberOfMessagesToMove", run->total);
-    if (run->state == RUN_FAILED) {
-        struct sqs_error why = fault_of_code(run->failure);
-        output_string(o, "FailureReason",
-                      why.fault == FAULT_NONE ? "Unknown"
-                                              : fault_info(why.fault)->code);
-    }
+    if (run->state == RUN_FAILED)
+        output_string(o, "FailureReason", failure_reason(run->failure));
     output_number(o, "StartedTimestamp", run->started_ms);
     output_item_end(o, "Result");
 }
@@ -126,14 +138,16 @@ move_answer(struct answering *b, struct call *call)
     struct sqs_error error = error_of(call->code);
     if (error.fault != FAULT_NONE || call->run_count == 0)
         return error;
+    char source[CALL_NAME_BYTES + 1] = "";
+    memcpy(source, call->queue, call->queue_size);
     if (call->verb == CALL_MOVE_START) {
-        put_handle(b, &call->runs[0]);
+        put_handle(b, source, &call->runs[0]);
     } else if (call->verb == CALL_MOVE_CANCEL) {
         output_number(&b->out, "ApproximateNumberOfMessagesMoved", call->runs[0].moved);
     } else {
         output_list_begin(&b->out, "Results");
         for (uint32_t i = 0; i < call->run_count; i++)
-            put_run(b, &call->runs[i]);
+            put_run(b, source, &call->runs[i]);
         output_list_end(&b->out);
     }
     return error;

@@ -21,6 +21,7 @@ main(void)
     srunner_add_suite(runner, suite_queues());
     srunner_add_suite(runner, suite_room());
     srunner_add_suite(runner, suite_rows());
+    srunner_add_suite(runner, suite_runs());
     srunner_add_suite(runner, suite_keys());
     srunner_add_suite(runner, suite_lease());
     srunner_add_suite(runner, suite_send());

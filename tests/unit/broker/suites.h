@@ -20,6 +20,7 @@ Suite *suite_parcel(void);
 Suite *suite_queues(void);
 Suite *suite_room(void);
 Suite *suite_rows(void);
+Suite *suite_runs(void);
 Suite *suite_send(void);
 
 #endif

@@ -350,6 +350,10 @@ rig_sample(enum record_type type)
         record.lease.until_ms = 1796000030123u;
     } else if (type == RECORD_DEDUPS_FORGET) {
         record.count = 12;
+    } else if (type == RECORD_RUN_SET) {
+        record.run = (struct queue_run){.total = 9, .key_size = 1, .target_name = "to"};
+    } else if (type == RECORD_RUN_STEP) {
+        record.step.moves = slice_of("id of 16 letters\7\0\0\0\0\0\0", 24);
     } else if (type == RECORD_LEASES_OVER) {
         record.over.count = 12;
         record.over.order = 4711;

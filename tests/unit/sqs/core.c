@@ -356,16 +356,15 @@ start_run(struct core *core, struct core_queue *q, struct call *call)
         call->code = FAILURE_RUNS;
         return;
     }
-    q->run = (struct call_run){.id = uuid7_make(core->now_ms, 0, ++core->sequence),
-                               .rate = call->rate,
-                               .total = q->count,
-                               .started_ms = core->now_ms,
-                               .state = call->rate > 0 ? RUN_RUNNING : RUN_DONE};
-    memcpy(q->run.source, q->name, sizeof(q->run.source));
-    memcpy(q->run.target, call->target, call->target_size);
+    q->run = (struct queue_run){.id = uuid7_make(core->now_ms, 0, ++core->sequence),
+                                .rate = call->rate,
+                                .total = q->count,
+                                .started_ms = core->now_ms,
+                                .state = call->rate > 0 ? RUN_RUNNING : RUN_FINISHED};
+    memcpy(q->run.target_name, call->target, call->target_size);
     while (call->rate == 0 && q->count > 0) {
         struct core_message m = q->messages[0];
-        const char *to = call->target_size > 0 ? q->run.target : m.origin;
+        const char *to = call->target_size > 0 ? q->run.target_name : m.origin;
         struct core_queue *target = find_queue(core, to, strlen(to));
         assert(target != NULL);
         m.deliveries = 0;

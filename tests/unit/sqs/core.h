@@ -35,7 +35,7 @@ struct core_queue {
     struct core_message *messages;
     size_t dedup_count;
     struct core_dedup *dedups;
-    struct call_run run; /* the last one; zero id: there was none */
+    struct queue_run run; /* the last one; zero id: there was none */
 };
 
 struct core {

@@ -100,7 +100,6 @@ START_TEST(codes_of_the_core_have_names)
         const char *answer;
     } cases[] = {
         {FAILURE_NO_QUEUE, "400 {\"__type\":\"com.amazonaws.sqs#QueueDoesNotExist\""},
-        {FAILURE_COMMAND, "400 {\"__type\":\"com.amazonaws.sqs#InvalidAction\""},
         {FAILURE_PURGED, "403 {\"__type\":\"com.amazonaws.sqs#PurgeQueueInProgress\""},
         {FAILURE_QUEUE_FULL, "403 {\"__type\":\"com.amazonaws.sqs#RequestThrottled\""},
         {FAILURE_LEVEL, "400 {\"__type\":\"com.amazonaws.sqs#UnsupportedOperation\""},

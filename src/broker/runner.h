@@ -1,0 +1,44 @@
+/* Runners: the leader's work on runs (queue/run.h). Each running run has one runner, from
+ * the run's start or the beginning of the term. */
+#ifndef HF_BROKER_RUNNER_H
+#define HF_BROKER_RUNNER_H
+
+#include "queue/run.h"
+
+#define RUN_PATIENCE_MS 300000 /* a run that finds no room for so long fails */
+
+struct broker;
+struct part;
+struct runner;
+
+/* What is asked for. All zero but the kind: every message, as fast as it goes. */
+struct run_spec {
+    enum run_kind kind;
+    uint32_t rate;       /* messages a second at most */
+    struct slice target; /* RUN_MOVE: a queue; empty: each to where it died */
+    struct slice key;    /* only those of this key; at most LIMIT_KEY_BYTES */
+    uint8_t reasons;     /* RUN_REDRIVE: as in struct record_sweep */
+    uint64_t before_ms;  /* the same */
+};
+
+/* Both are for a broker that leads, and give 0 or a failure (parcel/failure.h), after
+ * which nothing has changed. What they did rests on broker_barrier(). */
+
+/* The new run is the queue's newest. FAILURE_LEVEL, FAILURE_NO_TARGET, FAILURE_RUNS,
+ * FAILURE_NO_ROOM. */
+unsigned broker_start_run(struct broker *b,
+                          const struct queue *q,
+                          const struct run_spec *spec) MUST_USE;
+/* What was moved stays moved. FAILURE_NO_RUN. */
+unsigned broker_cancel_run(struct broker *b,
+                           const struct queue *q,
+                           const struct uuid *id) MUST_USE;
+
+/* --- For src/broker --- */
+
+void runners_begin(struct broker *b, struct part *part);
+void runners_drop(struct broker *b, struct part *part);
+/* Its timer has fired. */
+void runner_step(struct broker *b, struct runner *runner);
+
+#endif
