@@ -32,6 +32,7 @@ extern const struct command_info COMMANDS_LOGIN[];    /* commands_login.c */
 extern const struct command_info COMMANDS_MEMBERS[];  /* commands_members.c */
 extern const struct command_info COMMANDS_MSG[];      /* commands_msg.c */
 extern const struct command_info COMMANDS_QUEUE[];    /* commands_queue.c */
+extern const struct command_info COMMANDS_RUN[];      /* commands_run.c */
 extern const struct command_info COMMANDS_SESSION[];  /* commands_session.c */
 extern const struct command_info COMMANDS_SETTINGS[]; /* commands_settings.c */
 

@@ -15,10 +15,12 @@ static const struct {
     enum command_option option;
     bool has_value;
 } OPTIONS[] = {
-    {"--queue", COMMAND_QUEUE, true},  {"--all", COMMAND_ALL, false},
-    {"--count", COMMAND_COUNT, true},  {"--filter", COMMAND_FILTER, true},
-    {"--dry-run", COMMAND_DRY, false}, {"--close", COMMAND_CLOSE, false},
-    {"--keep", COMMAND_KEEP, true},    {"--allow", COMMAND_ALLOW, true},
+    {"--queue", COMMAND_QUEUE, true},      {"--all", COMMAND_ALL, false},
+    {"--count", COMMAND_COUNT, true},      {"--filter", COMMAND_FILTER, true},
+    {"--dry-run", COMMAND_DRY, false},     {"--close", COMMAND_CLOSE, false},
+    {"--keep", COMMAND_KEEP, true},        {"--allow", COMMAND_ALLOW, true},
+    {"--rate", COMMAND_RATE, true},        {"--to", COMMAND_TO, true},
+    {"--no-wait", COMMAND_NO_WAIT, false},
 };
 
 bool
@@ -74,6 +76,14 @@ set_option(struct command_args *args, enum command_option option, const char *va
         return true;
     case COMMAND_KEEP:
         return read_count(value, &args->keep_secs);
+    case COMMAND_RATE:
+        return read_count(value, &args->rate);
+    case COMMAND_TO:
+        args->to = value;
+        return value[0] != '\0';
+    case COMMAND_NO_WAIT:
+        args->has_no_wait = true;
+        return true;
     case COMMAND_CLOSE:
         args->is_close = true;
         return true;

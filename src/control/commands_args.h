@@ -8,14 +8,17 @@
 #include "control/commands.h"
 
 enum command_option {
-    COMMAND_QUEUE = 1,   /* --queue NAME */
-    COMMAND_ALL = 2,     /* --all */
-    COMMAND_COUNT = 4,   /* --count N */
-    COMMAND_FILTER = 8,  /* --filter NAME=VALUE[,NAME=VALUE]... */
-    COMMAND_DRY = 16,    /* --dry-run */
-    COMMAND_CLOSE = 32,  /* --close */
-    COMMAND_KEEP = 64,   /* --keep SECS */
-    COMMAND_ALLOW = 128, /* --allow RULES */
+    COMMAND_QUEUE = 1,      /* --queue NAME */
+    COMMAND_ALL = 2,        /* --all */
+    COMMAND_COUNT = 4,      /* --count N */
+    COMMAND_FILTER = 8,     /* --filter NAME=VALUE[,NAME=VALUE]... */
+    COMMAND_DRY = 16,       /* --dry-run */
+    COMMAND_CLOSE = 32,     /* --close */
+    COMMAND_KEEP = 64,      /* --keep SECS */
+    COMMAND_ALLOW = 128,    /* --allow RULES */
+    COMMAND_RATE = 256,     /* --rate N */
+    COMMAND_TO = 512,       /* --to NAME */
+    COMMAND_NO_WAIT = 1024, /* --no-wait */
 };
 
 struct command_args {
@@ -23,11 +26,14 @@ struct command_args {
     const char *queue;
     const char *filter;
     const char *allow;
+    const char *to;
     uint32_t count; /* 0: not given */
     uint32_t keep_secs;
+    uint32_t rate;
     bool is_all;
     bool is_dry;
     bool is_close;
+    bool has_no_wait;
 };
 
 /* options: of enum command_option, those that the command has. Pointers are into argv.

@@ -141,19 +141,16 @@ step(struct command *command)
     command_wait_batch(command, job->result.batch);
 }
 
-void
-command_bulk(struct command *command,
-             const struct command_args *args,
-             bool is_redrive,
-             uint8_t places)
+/* NULL: the command has failed and is gone. */
+static struct bulk_job *
+job_new(struct command *command,
+        const struct command_args *args,
+        const struct queue *q,
+        uint8_t places)
 {
     struct broker *b = replica_broker(command->node->replica);
-    const struct queue *q = command_find_queue(command, args);
-    if (q == NULL)
-        return;
     struct bulk_job *job = mem_calloc(1, sizeof *job);
     command->job = job; /* freed with it */
-    job->bulk.is_redrive = is_redrive;
     job->bulk.places = places;
     job->is_all = args->count == 0;
     job->left = args->count;
@@ -167,7 +164,42 @@ command_bulk(struct command *command,
                 ? "--filter takes reason=nack|moved|damaged|attempts, key=PUBLISHERKEY "
                   "and older=SECONDS, with commas between"
                 : "--filter takes key=PUBLISHERKEY");
-        return;
+        return NULL;
     }
+    return job;
+}
+
+void
+command_bulk(struct command *command,
+             const struct command_args *args,
+             bool is_redrive,
+             uint8_t places)
+{
+    const struct queue *q = command_find_queue(command, args);
+    struct bulk_job *job = q == NULL ? NULL : job_new(command, args, q, places);
+    if (job == NULL)
+        return;
+    job->bulk.is_redrive = is_redrive;
     step(command);
+}
+
+void
+command_bulk_run(struct command *command,
+                 const struct command_args *args,
+                 enum run_kind kind)
+{
+    uint8_t places = kind == RUN_REDRIVE ? SWEEP_DEAD : SWEEP_WAITING;
+    const struct queue *q = command_find_queue(command, args);
+    const struct bulk_job *job = q == NULL ? NULL : job_new(command, args, q, places);
+    if (job == NULL)
+        return;
+    struct run_spec spec = {
+        .kind = kind,
+        .rate = args->rate,
+        .target = slice_from_text(args->to != NULL ? args->to : ""),
+        .key = job->bulk.key,
+        .reasons = job->bulk.reasons,
+        .before_ms = job->bulk.before_ms,
+    };
+    command_start_run(command, q, &spec);
 }

@@ -1,6 +1,7 @@
 /* Commands: the noun dlq: dead letters go back among the waiting, or for good. */
 #include "base/json.h"
 #include "control/commands_bulk.h"
+#include "queue/level.h"
 #include "queue/sweep.h"
 
 static void
@@ -48,7 +49,8 @@ run_dlq_redrive(struct command *command)
     struct command_args args;
     if (!command_read_args(command,
                            COMMAND_QUEUE | COMMAND_ALL | COMMAND_COUNT |
-                               COMMAND_FILTER | COMMAND_DRY,
+                               COMMAND_FILTER | COMMAND_DRY | COMMAND_RATE |
+                               COMMAND_NO_WAIT,
                            &args))
         return;
     if ((args.word != NULL) + args.is_all + (args.count > 0) != 1 ||
@@ -58,8 +60,14 @@ run_dlq_redrive(struct command *command)
                      "last two");
         return;
     }
-    if (args.word != NULL)
+    bool needs_run = args.rate != 0 || args.has_no_wait;
+    bool has_runs = replica_state(command->node->replica)->level >= HF_LEVEL_RUNS;
+    if (needs_run && !args.is_all)
+        command_fail(command, EXIT_USAGE, "--rate and --no-wait go with --all");
+    else if (args.word != NULL)
         redrive_one(command, &args);
+    else if (args.is_all && !args.is_dry && (has_runs || needs_run))
+        command_bulk_run(command, &args, RUN_REDRIVE);
     else
         command_bulk(command, &args, true, SWEEP_DEAD);
 }
@@ -80,9 +88,9 @@ run_dlq_purge(struct command *command)
 }
 
 const struct command_info COMMANDS_DLQ[] = {
-    {"dlq", "redrive", COMMAND_AT_LEADER, 1, 9, run_dlq_redrive,
+    {"dlq", "redrive", COMMAND_AT_LEADER, 1, 12, run_dlq_redrive,
      "dlq redrive ID|--all|--count N [--queue NAME] [--filter NAME=VALUE,...] "
-     "[--dry-run]"},
+     "[--dry-run] [--rate N] [--no-wait]"},
     {"dlq", "purge", COMMAND_AT_LEADER, 0, 8, run_dlq_purge,
      "dlq purge [--queue NAME] [--count N] [--filter NAME=VALUE,...] [--dry-run]"},
     {.noun = NULL},

@@ -106,7 +106,23 @@ run_msg_history(struct command *command)
     command_wait_batch(command, broker_barrier(b)); /* this node still leads */
 }
 
+static void
+run_msg_move(struct command *command)
+{
+    unsigned options =
+        COMMAND_QUEUE | COMMAND_TO | COMMAND_FILTER | COMMAND_RATE | COMMAND_NO_WAIT;
+    struct command_args args;
+    if (!command_read_args(command, options, &args))
+        return;
+    if (args.word != NULL)
+        command_fail(command, EXIT_USAGE, "'%s' cannot stand here", args.word);
+    else
+        command_bulk_run(command, &args, RUN_MOVE);
+}
+
 const struct command_info COMMANDS_MSG[] = {
+    {"msg", "move", COMMAND_AT_LEADER, 0, 9, run_msg_move,
+     "msg move [--queue NAME] [--to NAME] [--filter key=KEY] [--rate N] [--no-wait]"},
     {"msg", "purge", COMMAND_AT_LEADER, 0, 9, run_msg_purge,
      "msg purge [--queue NAME] [--all] [--count N] [--filter key=KEY] [--dry-run]"},
     {"msg", "history", COMMAND_AT_LEADER, 1, 3, run_msg_history,

@@ -15,6 +15,7 @@ src_control_libcontrol_a_SOURCES = \
 	src/control/commands_members.c \
 	src/control/commands_msg.c \
 	src/control/commands_queue.c \
+	src/control/commands_run.c \
 	src/control/commands_session.c \
 	src/control/commands_settings.c src/control/commands_settings.h \
 	src/control/control.c src/control/control.h \

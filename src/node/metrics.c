@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "node/members.h"
 #include "node/node.h"
+#include "queue/run.h"
 #include "queue/waiting.h"
 
 #include <assert.h>
@@ -107,6 +108,11 @@ take_queue(const struct broker *b,
     to->connections[0][ROLE_ADMIN] = live.columns[4];
     to->connections[1][ROLE_PUBLISHER] = live.copy_publishers;
     to->connections[1][ROLE_SUBSCRIBER] = live.copy_subscribers;
+    for (enum run_kind kind = 0; kind < RUN_KINDS; kind++) {
+        const struct queue_run *run = run_running(q, kind);
+        to->runs += run != NULL;
+        to->runs_left += run != NULL ? run->total - run->moved : 0;
+    }
 }
 
 /* Where there are many queues, those that nobody has used while this node decided are not

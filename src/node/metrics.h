@@ -50,6 +50,8 @@ struct metrics_queue {
     uint64_t backlog_age_ms; /* for how long the first in the line could have left */
     uint64_t max_messages;
     uint64_t max_bytes;
+    uint64_t runs;                       /* that are running */
+    uint64_t runs_left;                  /* messages that they may still move */
     uint64_t connections[2][ROLE_COUNT]; /* distribute, copy */
 };
 

@@ -181,6 +181,7 @@ function calls() {
     ["data init", ["--config", join(cluster.dir, "node1", "holdfast.conf")], EXIT.exists],
     ["msg history", [id, "--queue", "demo"], EXIT.notFound], ["msg purge", ["--queue", "demo", "--dry-run"]], ["dlq redrive", ["--all", "--queue", "demo", "--dry-run"]],
     ["dlq purge", ["--queue", "demo", "--yes"]], ["session list", ["--queue", "demo"]], ["session end", ["77", "--queue", "demo", "--yes"], EXIT.notFound],
+    ["msg move", ["--queue", "second"]], ["run list"], ...["show", "watch", "cancel"].map((verb) => [`run ${verb}`, [id], EXIT.notFound]),
     ["login list", ["--queue", "demo"]], ["login rotate", ["subscriber", "--queue", "second", "--yes"]], ["queue delete", ["second", "--yes"]],
     ["key create", ["json", "--allow", "*:inspect"]], ["key list"], ["key rotate", ["json", "--yes"]], ["key delete", ["json", "--yes"]],
     ["backup", [join(home, "backup"), "--yes"]], ["backup verify", [join(home, "backup")]], ["restore", [join(home, "backup"), "--config", join(home, "none")], EXIT.notFound],

@@ -38,6 +38,12 @@ const done = async (...argv) => {
   assert.equal(r.exit, 0, r.text);
   return r.json;
 };
+/** A redrive of all that fit, which is a run: how many it has moved in the end. */
+const redriveAll = async (filter) => {
+  const { run } = await done("dlq", "redrive", "--all", "--filter", filter);
+  await until(async () => (await done("run", "show", run)).state === "finished");
+  return (await done("run", "show", run)).redriven;
+};
 const publish = async (body, more = {}) => (await publisher.ask({ body, durability: 1, ...more })).id;
 const bury = async (count, more = {}) => {
   const ids = [];
@@ -60,15 +66,15 @@ test("a redrive keeps ids, chooses, and only looks when told so", async () => {
   const keyed = await bury(2, { publisherkey: "batch-7" });
   assert.equal((await done("dlq", "redrive", "--all", "--dry-run")).redriven, 5);
   assert.equal((await dead()).length, 5);
-  assert.deepEqual(await done("dlq", "redrive", "--all", "--filter", "key=batch-7"), { queue: "demo", redriven: 2, records: 1, dry_run: false });
+  assert.equal(await redriveAll("key=batch-7"), 2);
   assert.deepEqual(await waiting(), keyed);
   assert.equal((await done("dlq", "redrive", "--count", "1")).redriven, 1); // the oldest
   assert.deepEqual(await dead(), plain.slice(1));
   assert.equal((await done("dlq", "redrive", plain[2], "--queue", "demo")).redriven, 1);
   assert.deepEqual(await dead(), [plain[1]]);
-  assert.equal((await done("dlq", "redrive", "--all", "--filter", "reason=nack")).redriven, 0);
-  assert.equal((await done("dlq", "redrive", "--all", "--filter", "older=3600")).redriven, 0);
-  assert.equal((await done("dlq", "redrive", "--all", "--filter", "reason=moved,key=other")).redriven, 0);
+  assert.equal(await redriveAll("reason=nack"), 0);
+  assert.equal(await redriveAll("older=3600"), 0);
+  assert.equal(await redriveAll("reason=moved,key=other"), 0);
   const got = await cluster.subscriber(10, { node: 2 });
   const bodies = [];
   for (let i = 0; i < 4; i++) bodies.push((await got.message()).id);

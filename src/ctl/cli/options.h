@@ -26,7 +26,8 @@
     X(YES, FLAG, is_sure, "yes", NULL, 0, 0, OWN, "do not ask") \
     X(DRY_RUN, FLAG, is_dry_run, "dry-run", NULL, 0, 0, NODE, "say what would be done, and do nothing") \
     X(CONFIG, FILE, config, "config", "FILE", 0, 0, OWN, "configuration of the node") \
-    X(TO, TEXT, to, "to", "ID", 0, 0, NODE, "the node that takes over") \
+    X(TO, TEXT, to, "to", "TARGET", 0, 0, NODE, "the node, or the queue, that takes over") \
+    X(RATE, NUMBER, rate, "rate", "N", 1, 1000000, NODE, "so many messages a second at most") \
     X(TIER, TEXT, tier, "tier", "standard|dev", 0, 0, NODE, "size of the queue") \
     X(ALL, FLAG, is_all, "all", NULL, 0, 0, NODE, "all of them") \
     X(COUNT, NUMBER, count, "count", "N", 1, 1000000000, NODE, "so many of them, and no more") \

@@ -11,4 +11,5 @@ src_ctl_node_libnode_a_SOURCES = \
 	src/ctl/node/daemon.c src/ctl/node/daemon.h \
 	src/ctl/node/data.c \
 	src/ctl/node/lists.c \
+	src/ctl/node/runs.c \
 	src/ctl/node/top.c

@@ -74,6 +74,17 @@ static const struct list KEYS = {
      {"allows", "allow", CELL_TEXT}},
     3};
 
+static const struct list RUNS = {{"run", "list"},
+                                 "runs",
+                                 {{"run", "run", CELL_TEXT},
+                                  {"queue", "queue", CELL_TEXT},
+                                  {"kind", "kind", CELL_TEXT},
+                                  {"state", "state", CELL_TEXT},
+                                  {"moved", "moved", CELL_NUMBER},
+                                  {"of", "total", CELL_NUMBER},
+                                  {"started (UTC)", "started_ms", CELL_TIME}},
+                                 7};
+
 static void
 put_cell(struct grid *g, const struct json_object *row, const struct column *c)
 {
@@ -185,4 +196,12 @@ ctl_key_list(const struct options *o, int argc, char **argv)
     (void)argc;
     (void)argv;
     return run_list(o, &KEYS);
+}
+
+enum ctl_exit
+ctl_run_list(const struct options *o, int argc, char **argv)
+{
+    (void)argc;
+    (void)argv;
+    return run_list(o, &RUNS);
 }
