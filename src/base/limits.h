@@ -19,6 +19,14 @@
 #define LIMIT_LEASE_SECS 43200
 #define LIMIT_WAIT_SECS  30 /* for messages to receive */
 
+/* What links add. */
+#define LIMIT_SCHEDULE_SECS     3155760000u /* the longest delay: a hundred years */
+#define LIMIT_REASON_BYTES      256 /* what a consumer says of a message that failed */
+#define LIMIT_LINK_UNSENT_BYTES (1u << 20) /* then a link is given no message */
+#define LIMIT_LINK_SHARE_BYTES                                                         \
+    8192 /* one link for so much of the memory for messages */
+#define LIMIT_AUTO_QUEUES (LIMIT_QUEUES / 10 * 9) /* then using a name makes no queue */
+
 /* Access keys (parcel/access.h). */
 #define LIMIT_ACCESS_KEYS         1000
 #define LIMIT_ACCESS_ID_BYTES     64

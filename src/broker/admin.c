@@ -85,12 +85,8 @@ admin_bury_damaged(struct broker *b, struct part *part)
     while (next != NULL) { /* bound: the queue's messages */
         struct message *m = CONTAINER_OF(next, struct message, in_ids);
         next = tree_next(next);
-        if (!m->is_damaged)
-            continue;
-        delay_message_leaves(part, m);
-        if (m->place == PLACE_HELD)
-            seat_message_leaves(seat_of(m->holder), m);
-        take(b, part, m, ADMIN_MOVETODLQ);
+        if (m->is_damaged)
+            admin_take_away(b, part, m, ADMIN_MOVETODLQ);
     }
 }
 
@@ -102,6 +98,26 @@ admin_who_knows(const struct message *m)
                     seat->client->phase == CLIENT_OPEN &&
                     (m->sent_mark != 0 || m->was_sent);
     return is_known ? seat->client : NULL;
+}
+
+uint64_t
+admin_take_away(struct broker *b,
+                struct part *part,
+                struct message *m,
+                enum admin_command command)
+{
+    struct seat *seat = m->place == PLACE_HELD ? seat_of(m->holder) : NULL;
+    struct client *knows = admin_who_knows(m);
+    struct uuid id = m->id;
+    delay_message_leaves(part, m);
+    if (seat != NULL)
+        seat_message_leaves(seat, m);
+    uint64_t tag = take(b, part, m, command);
+    if (knows != NULL)
+        admin_notify(b, knows, &id, command == ADMIN_MOVETODLQ, tag);
+    if (seat != NULL)
+        seat_update(b, seat);
+    return tag;
 }
 
 static void
@@ -118,18 +134,8 @@ take_message(struct broker *b, struct client *c, struct request *r)
         refuse(b, c, r, code);
         return;
     }
-    struct seat *seat = m->place == PLACE_HELD ? seat_of(m->holder) : NULL;
-    struct client *knows = admin_who_knows(m);
-    struct uuid id = m->id;
-    delay_message_leaves(part, m);
-    if (seat != NULL)
-        seat_message_leaves(seat, m);
-    uint64_t tag = take(b, part, m, command);
-    if (knows != NULL)
-        admin_notify(b, knows, &id, command == ADMIN_MOVETODLQ, tag);
+    uint64_t tag = admin_take_away(b, part, m, command);
     reply_ok(b, c, r, REPLY_STATUS, tag == TAG_NONE ? batch_barrier(b) : tag);
-    if (seat != NULL)
-        seat_update(b, seat);
     dispatch(b, part);
 }
 

@@ -16,6 +16,12 @@ void admin_push(struct broker *b, struct client *c);
 /* Settings have changed: what depends on them is scheduled anew. */
 void admin_settings_changed(struct broker *b, struct part *part);
 
+/* Deletes the message or moves it to the DLQ, as the command says, and tells its holder.
+ * Gives what that rests on. The caller dispatches. */
+uint64_t admin_take_away(struct broker *b,
+                         struct part *part,
+                         struct message *m,
+                         enum admin_command command);
 /* The connection that was handed the message, now or before a resume; or NULL. */
 struct client *admin_who_knows(const struct message *m);
 /* Tells it that the message was taken away. */

@@ -7,6 +7,7 @@
 #include "broker/stats.h"
 #include "broker/story.h"
 #include "queue/sweep.h"
+#include "queue/trail.h"
 
 #include <assert.h>
 
@@ -133,6 +134,7 @@ fill_detailed(struct tree_node *node,
             continue;
         rows[count] = view_of(m);
         rows[count].dead_reason = story_dead_reason(m);
+        rows[count].dead_text = trail_get_text(m);
         rows[count++].dead_ms = m->dead_ms;
     }
     r->reply.has_more = is_in_page(node, r->admin);

@@ -15,6 +15,7 @@
 #include "broker/expiry.h"
 #include "broker/inside.h"
 #include "broker/lease.h"
+#include "broker/link.h"
 #include "broker/login.h"
 #include "broker/part.h"
 #include "broker/publish.h"
@@ -178,7 +179,8 @@ fire(struct broker *b, struct timer *timer)
         purge_step(b, timer->owner);
         break;
     case TIMER_EXPIRY:
-        expiry_step(b, timer->owner);
+        if (!expiry_delete_unused(b, timer->owner))
+            expiry_step(b, timer->owner);
         break;
     case TIMER_POLL:
         poll_end(b, timer->owner);
@@ -209,7 +211,7 @@ broker_tick(struct broker *b, uint64_t now_ms, uint64_t wall_ms)
     clock_tick(&b->clock, now_ms, wall_ms);
     note_behind(b);
     b->assigns_left = TURN_ASSIGNS;
-    b->rows = 0;
+    b->rows = b->expired = 0;
     dispatch_dirty(b);
     struct timer *timer;
     while ((timer = timer_pop(b)) != NULL)
@@ -272,7 +274,10 @@ handle_closed(struct broker *b, struct client *c, const struct signal *signal)
     if (c->seat != NULL) {
         if (signal->frames_sent > c->frames_sent)
             c->frames_sent = signal->frames_sent;
-        session_drop(b, c);
+        if (c->is_link)
+            link_detach(b, c);
+        else
+            session_drop(b, c);
     }
     client_free(b, c);
     dispatch(b, part);
@@ -337,7 +342,10 @@ handle_request(struct broker *b, struct client *c, struct request *r)
         settle_handle(b, c, r);
         return;
     case PARCEL_CAPACITY:
-        capacity_handle(b, c, r);
+        if (c->is_link)
+            link_credit(b, c, r);
+        else
+            capacity_handle(b, c, r);
         return;
     case PARCEL_LOGOUT:
         logout_handle(b, c, r);
@@ -353,10 +361,25 @@ handle_request(struct broker *b, struct client *c, struct request *r)
     case PARCEL_DELIVERY:
     case PARCEL_NOTICE:
     case PARCEL_PUSH:
+    case PARCEL_DRAINED:
     case PARCEL_PROBE:
     case PARCEL_CLOSE:
         assert(false); /* parser_code() let none of these through */
     }
+}
+
+/* The connection of a link that is gone lives on, and counts its answers. */
+static void
+handle_unknown(struct broker *b, struct parcel *parcel)
+{
+    if (parcel->kind <= PARCEL_REFUSED && parcel_client(parcel->conn) > 0) {
+        reply_refuse(b, NULL, (struct request *)(void *)parcel, FAILURE_NO_QUEUE,
+                     batch_read_tag(b));
+        return;
+    }
+    if (parcel->kind == PARCEL_CLOSED)
+        poll_forget(b, parcel->conn);
+    parcel_free(parcel);
 }
 
 void
@@ -377,10 +400,8 @@ broker_handle(struct broker *b, struct parcel *parcel)
         return;
     }
     struct client *c = client_find(b, parcel->conn);
-    if (c == NULL && parcel->kind == PARCEL_CLOSED)
-        poll_forget(b, parcel->conn);
     if (c == NULL)
-        parcel_free(parcel);
+        handle_unknown(b, parcel);
     else if (parcel->kind >= PARCEL_CLOSED)
         handle_signal(b, c, parcel);
     else if (c->phase == CLIENT_OPEN)

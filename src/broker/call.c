@@ -36,6 +36,7 @@ call_handle(struct broker *b, struct call *call)
         call_refuse(b, call, FAILURE_NO_QUEUE);
         return;
     }
+    part_of(q)->used_ms = b->clock.time_ms;
     switch (call->verb) {
     case CALL_SEND:
         call_send(b, part_of(q), call);

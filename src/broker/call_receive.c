@@ -29,15 +29,9 @@ describe(const struct broker *b, const struct message *m, struct call_message *o
     *out = (struct call_message){
         .handle = {m->id, m->given.lease},
         .body = blob_get(m->body),
-        .body_size = m->fields.body_size,
-        .key_size = m->fields.key_size,
-        .attributes_size = m->fields.attributes_size,
-        .attributes_kind = m->fields.attributes_kind,
-        .type = m->fields.type,
-        .priority = m->fields.priority,
+        .fields = m->fields,
         .deliveries = m->deliveries,
         .sequence = uuid7_sequence(&m->id),
-        .received_ms = m->fields.received_ms,
         .first_ms = m->given.first_ms,
         .until_ms = m->place == PLACE_LEASED ? m->until_ms : 0,
     };
@@ -58,7 +52,7 @@ give(struct broker *b, const struct queue *q, struct call *call)
     uint64_t tag = TAG_NONE;
     struct message *m = NULL;
     while (call->message_count < call->entries) {
-        m = waiting_ready_beside(q, m, b->clock.time_ms);
+        m = expiry_next_ready(b, part_of(q), m);
         if (m == NULL)
             break;
         uint64_t rests_on = lease_begin(b, m, secs);
@@ -72,9 +66,11 @@ static uint64_t
 show(struct broker *b, const struct queue *q, struct call *call)
 {
     const struct message *m = NULL;
-    while (call->message_count < call->entries &&
+    unsigned left = LIMIT_SWEEP_MESSAGES;
+    while (call->message_count < call->entries && left-- > 0 &&
            (m = waiting_ripe(q, m, b->clock.time_ms)) != NULL)
-        describe(b, m, &call->messages[call->message_count++]);
+        if (!message_is_expired(m, b->clock.time_ms))
+            describe(b, m, &call->messages[call->message_count++]);
     return batch_barrier(b);
 }
 
@@ -178,11 +174,11 @@ polls_drop(struct broker *b, struct part *part)
 
 /* Also what its key holds back may be seen. */
 static bool
-has_any(const struct broker *b, const struct queue *q, const struct call *call)
+has_any(struct broker *b, const struct queue *q, const struct call *call)
 {
     uint64_t now_ms = b->clock.time_ms;
     return (call->verb == CALL_PEEK ? waiting_ripe(q, NULL, now_ms)
-                                    : waiting_ready(q, now_ms)) != NULL;
+                                    : expiry_next_ready(b, part_of(q), NULL)) != NULL;
 }
 
 void

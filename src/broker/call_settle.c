@@ -43,7 +43,8 @@ extend(struct broker *b, struct message *m, struct call *call, unsigned i)
     call->results[i].lease = m->given.lease + is_renewed;
     if (secs > 0)
         return lease_extend(b, m, secs, is_renewed);
-    return m->place == PLACE_LEASED ? lease_give_back(b, m) : batch_read_tag(b);
+    return m->place == PLACE_LEASED ? return_released(b, m, b->clock.time_ms)
+                                    : batch_read_tag(b);
 }
 
 /* m may wait: its lease is over. */

@@ -39,7 +39,7 @@ client_new(struct broker *b, struct part *part, struct request *login)
     struct client *c = mem_calloc(1, sizeof *c);
     c->id = login->parcel.conn;
     c->part = part;
-    c->login = login;
+    c->is_link = login->login->link.name_size > 0;
     c->phase = CLIENT_VERIFYING;
     c->role = login->login->role;
     c->type = login->login->type;
@@ -48,7 +48,12 @@ client_new(struct broker *b, struct part *part, struct request *login)
     assert((unsigned)c->role < ROLE_COUNT && (unsigned)c->type < QUEUE_TYPE_COUNT);
     map_insert(&b->clients, &c->in_clients, hash_id(c->id));
     list_push_back(&part->clients, &c->in_part);
-    list_push_back(&b->verify, &c->in_verify);
+    if (c->is_link) {
+        client_open(c);
+    } else {
+        c->login = login;
+        list_push_back(&b->verify, &c->in_verify);
+    }
     return c;
 }
 
@@ -71,6 +76,7 @@ client_free(struct broker *b, struct client *c)
         c->part->logged_in[c->type][c->role]--;
         c->part->tasks--;
     }
+    c->part->used_ms = b->clock.time_ms;
     timer_cancel(b, &c->push);
     if (list_is_linked(&c->in_copy))
         list_remove(&c->in_copy);

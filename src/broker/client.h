@@ -10,7 +10,8 @@ struct part;
 
 /* NULL when it is not known (or no longer). */
 struct client *client_find(struct broker *b, uint64_t id);
-/* A new one that verifies its login; takes the request. */
+/* A new one that verifies its login; takes the request. A link is open at once, and
+ * the request stays the caller's. */
 struct client *client_new(struct broker *b, struct part *part, struct request *login);
 /* Logged in: counts. */
 void client_open(struct client *c);

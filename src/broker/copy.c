@@ -24,6 +24,9 @@ copy_publish(struct broker *b, struct part *part, struct publish_fields *publish
 {
     assert(publish->body != NULL && publish->fields.key_size == 0);
     uint64_t count = 0;
+    struct message_fields *f = &publish->fields;
+    f->body_size = publish->body->size - f->attributes_size;
+    f->received_ms = b->clock.time_ms;
     LIST_FOREACH (node, &part->copy_subscribers) {
         struct client *c = CONTAINER_OF(node, struct client, in_copy);
         if (c->phase != CLIENT_OPEN)
@@ -33,10 +36,7 @@ copy_publish(struct broker *b, struct part *part, struct publish_fields *publish
             c->phase = CLIENT_ENDING;
             continue;
         }
-        struct delivery *d = delivery_new(c, publish->body, publish->body->size, 0);
-        d->type = publish->fields.type;
-        d->received_ms = b->clock.time_ms;
-        client_deliver(b, c, d, TAG_NONE);
+        client_deliver(b, c, delivery_new(c, publish->body, f), TAG_NONE);
         count++;
     }
     part->queue->totals.copy_received++;

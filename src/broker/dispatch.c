@@ -9,6 +9,8 @@
 #include "broker/effects.h"
 #include "broker/expiry.h"
 #include "broker/inside.h"
+#include "broker/settle.h"
+#include "queue/trail.h"
 #include "queue/waiting.h"
 
 #include <assert.h>
@@ -18,17 +20,15 @@
 struct delivery *
 delivery_new(const struct client *c,
              struct blob *body,
-             uint32_t body_size,
-             uint8_t key_size)
+             const struct message_fields *fields)
 {
     struct delivery *d = mem_alloc(sizeof *d);
     *d = (struct delivery){
         .parcel.conn = c->id,
         .parcel.kind = PARCEL_DELIVERY,
         .body = blob_get(body),
-        .body_size = body_size,
-        .key_size = key_size,
-        .charge_bytes = body_size + key_size + DELIVERY_EXTRA_BYTES,
+        .fields = *fields,
+        .charge_bytes = body->size + DELIVERY_EXTRA_BYTES,
     };
     return d;
 }
@@ -51,8 +51,37 @@ static bool
 may_emit(const struct client *c)
 {
     uint64_t unsent = unsent_bytes(c);
-    uint64_t most = c->part->queue->settings[SETTING_MAX_WRITE_QUEUE_BYTES];
-    return c->phase == CLIENT_OPEN && (unsent == 0 || unsent < most / 2);
+    uint64_t most = c->is_link
+                        ? LIMIT_LINK_UNSENT_BYTES
+                        : c->part->queue->settings[SETTING_MAX_WRITE_QUEUE_BYTES] / 2;
+    return c->phase == CLIENT_OPEN && (unsent == 0 || unsent < most);
+}
+
+/* Whether more has happened to it than the manual knows of, where only the end of a
+ * session brings a message back: its clients get exactly its fields. */
+static bool
+counts_deliveries(const struct message *m)
+{
+    if (m->was_retried || m->given.lease > 0 || m->given.origin != 0 ||
+        m->queue->settings[SETTING_MAX_DELIVERIES] > 0)
+        return true;
+    for (unsigned i = 0; m->trail != NULL && i < m->trail->count; i++) {
+        uint8_t kind = m->trail->events[i].kind;
+        if (kind == TRAIL_RELEASED || kind == TRAIL_DETACHED)
+            return true;
+    }
+    return false;
+}
+
+static struct delivery *
+delivery_of(const struct client *c, const struct message *m)
+{
+    struct delivery *d = delivery_new(c, m->body, &m->fields);
+    d->id = m->id;
+    d->has_id = true;
+    if (c->is_link || (m->deliveries > 1 && counts_deliveries(m)))
+        d->deliveries = m->deliveries;
+    return d;
 }
 
 /* A durable message rests on its ASSIGN, one of durability 0 on its id alone. */
@@ -60,13 +89,7 @@ static void
 emit(struct broker *b, struct seat *seat, struct message *m)
 {
     struct client *c = seat->client;
-    struct delivery *d =
-        delivery_new(c, m->body, m->fields.body_size, m->fields.key_size);
-    d->id = m->id;
-    d->has_id = true;
-    d->type = m->fields.type;
-    d->received_ms = m->fields.received_ms;
-    client_deliver(b, c, d,
+    client_deliver(b, c, delivery_of(c, m),
                    m->fields.durability > 0 ? seat->assign_tag : b->volatile_tag);
     m->sent_mark = c->delivered;
     m->is_unseen = false;
@@ -94,12 +117,33 @@ emit_all(struct broker *b, struct seat *seat)
         seat->is_replay = false;
 }
 
+/* Of a seat with a connection: it takes another message once its socket does. */
+static bool
+wants_more(const struct seat *seat)
+{
+    const struct session *x = seat->session;
+    return x->held_count < x->capacity &&
+           (!x->is_link || seat->client->delivered < seat->credit.limit);
+}
+
 bool
 seat_has_room(const struct seat *seat)
 {
-    const struct session *x = seat->session;
-    return seat->client != NULL && seat->next_emit == NULL &&
-           x->held_count < x->capacity && may_emit(seat->client);
+    return seat->client != NULL && seat->next_emit == NULL && wants_more(seat) &&
+           may_emit(seat->client);
+}
+
+/* The rest of its credit is void. */
+static void
+end_drain(struct broker *b, struct seat *seat)
+{
+    struct drained *drained = mem_calloc(1, sizeof *drained);
+    drained->parcel.conn = seat->client->id;
+    drained->parcel.kind = PARCEL_DRAINED;
+    drained->drain = seat->credit.drain;
+    effect_post(b, seat->client, &drained->parcel, batch_read_tag(b));
+    seat->credit = (struct credit_fields){0, 0};
+    list_remove(&seat->in_draining);
 }
 
 void
@@ -107,6 +151,8 @@ seat_update(struct broker *b, struct seat *seat)
 {
     if (seat->client != NULL)
         emit_all(b, seat);
+    if (list_is_linked(&seat->in_draining) && !wants_more(seat))
+        end_drain(b, seat);
     bool has_room = seat_has_room(seat);
     if (has_room == tree_is_linked(&seat->in_room))
         return;
@@ -152,6 +198,18 @@ assign(struct broker *b, struct part *part, struct message *m, struct seat *seat
     seat_update(b, seat);
 }
 
+/* Given and gone in one step: it leaves when no later leader can give it again. */
+static void
+take(struct broker *b, struct part *part, struct message *m, struct seat *seat)
+{
+    struct delivery *d = delivery_of(seat->client, m);
+    part->queue->totals.delivered++;
+    part->queue->totals.redelivered += d->deliveries++ > 0;
+    delay_message_leaves(part, m);
+    client_deliver(b, seat->client, d, settle_message(b, part, m, true));
+    seat_update(b, seat);
+}
+
 static bool
 is_wanted(const struct part *part)
 {
@@ -169,7 +227,25 @@ give_next(struct broker *b, struct part *part, struct message *m)
         return;
     }
     part->is_polls_turn = true;
-    assign(b, part, m, CONTAINER_OF(room, struct seat, in_room));
+    struct seat *seat = CONTAINER_OF(room, struct seat, in_room);
+    if (seat->session->is_link && part->room.count > 1) {
+        tree_remove(&part->room, room); /* seat_update() puts it behind the others */
+        seat->turn = ++part->turns;
+    }
+    if (seat->is_taking)
+        take(b, part, m, seat);
+    else
+        assign(b, part, m, seat);
+}
+
+static void
+end_drains(struct broker *b, struct part *part)
+{
+    LIST_FOREACH_SAFE (node, &part->draining) {
+        struct seat *seat = CONTAINER_OF(node, struct seat, in_draining);
+        end_drain(b, seat);
+        seat_update(b, seat);
+    }
 }
 
 void
@@ -187,8 +263,14 @@ dispatch(struct broker *b, struct part *part)
             return;
         }
         b->assigns_left--;
-        give_next(b, part, m);
+        if (message_is_expired(m, b->clock.time_ms))
+            expiry_remove(b, part, m);
+        else
+            give_next(b, part, m);
     }
+    if (!list_is_empty(&part->draining) &&
+        waiting_ready(part->queue, b->clock.time_ms) == NULL)
+        end_drains(b, part);
     if (list_is_linked(&part->in_dirty))
         list_remove(&part->in_dirty);
 }

@@ -33,10 +33,9 @@ void client_progress(struct broker *b, struct client *c, const struct signal *si
 /* A delivery of a message, charged to the connection; the copy queue's has no id. */
 void
 client_deliver(struct broker *b, struct client *c, struct delivery *d, uint64_t tag);
-/* body: with the key behind it, and what else there may be. */
+/* body: with all that the fields say; the delivery has a reference of its own. */
 struct delivery *delivery_new(const struct client *c,
                               struct blob *body,
-                              uint32_t body_size,
-                              uint8_t key_size);
+                              const struct message_fields *fields);
 
 #endif

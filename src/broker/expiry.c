@@ -2,6 +2,7 @@
 #include "broker/expiry.h"
 
 #include "base/limits.h"
+#include "broker/admin.h"
 #include "broker/inside.h"
 #include "broker/operate.h"
 #include "queue/dedup.h"
@@ -133,6 +134,75 @@ expire_dead(struct broker *b, struct part *part)
     return is_done;
 }
 
+/* --- A message's own time to live --- */
+
+void
+expiry_remove(struct broker *b, struct part *part, struct message *m)
+{
+    b->expired++;
+    admin_take_away(b, part, m, ADMIN_DELMSG);
+    if (!list_is_linked(&part->in_dirty)) /* its key or its holder may go on */
+        list_push_back(&b->dirty, &part->in_dirty);
+}
+
+struct message *
+expiry_next_ready(struct broker *b, struct part *part, const struct message *last)
+{
+    do {
+        struct message *m = waiting_ready_beside(part->queue, last, b->clock.time_ms);
+        if (m == NULL || !message_is_expired(m, b->clock.time_ms))
+            return m;
+        expiry_remove(b, part, m);
+    } while (b->expired < TURN_EXPIRED);
+    return NULL;
+}
+
+/* No index knows these times, so that other messages pay nothing: it looks at all. */
+static bool
+expire_by_ttl(struct broker *b, struct part *part)
+{
+    const struct queue *q = part->queue;
+    struct tree_node *next = message_ids_lower(&q->messages, &part->ttl_seen, true);
+    for (int looked = 0; next != NULL && q->counts.with_ttl > 0; looked++) {
+        if (looked == LIMIT_SWEEP_MESSAGES || b->expired >= TURN_EXPIRED)
+            return false;
+        struct message *m = CONTAINER_OF(next, struct message, in_ids);
+        next = tree_next(next);
+        part->ttl_seen = m->id;
+        if (message_is_expired(m, b->clock.time_ms))
+            expiry_remove(b, part, m);
+    }
+    part->ttl_seen = (struct uuid){{0}};
+    return true;
+}
+
+/* --- Queues --- */
+
+static bool
+is_dead_target(const struct state *s, const struct queue *q)
+{
+    LIST_FOREACH (node, &s->queues)
+        if (CONTAINER_OF(node, struct queue, in_state)
+                ->settings[SETTING_DEAD_LETTERS_TO] == q->number)
+            return true;
+    return false;
+}
+
+bool
+expiry_delete_unused(struct broker *b, struct part *part)
+{
+    const struct queue *q = part->queue;
+    uint64_t batch;
+    if (q->counts.messages > 0 || q->line.count > 0 || !list_is_empty(&part->clients) ||
+        !list_is_empty(&part->polls))
+        part->used_ms = b->clock.time_ms;
+    return part->used_ms < before_ms(b, q, SETTING_DELETE_UNUSED_SECS) &&
+           !is_dead_target(b->state, q) &&
+           broker_delete_queue(b, slice_from_text(q->name), &batch) == ST_OK;
+}
+
+/* --- All of it --- */
+
 static bool
 expire_dedups(struct broker *b, struct part *part)
 {
@@ -147,7 +217,11 @@ expiry_step(struct broker *b, struct part *part)
 {
     bool is_done = expire_dedups(b, part);
     is_done = expire_alive(b, part) && is_done;
-    is_done = expire_dead(b, part) && is_done;
+    /* Two walks, one after the other: side by side they might never end together. */
+    if (uuid_is_zero(&part->ttl_seen))
+        is_done = expire_dead(b, part) && is_done;
+    if (uuid_is_zero(&part->dead_seen))
+        is_done = expire_by_ttl(b, part) && is_done;
     timer_set(b, &part->timers[TIMER_EXPIRY],
               b->clock.time_ms + (is_done ? EXPIRY_EVERY_MS : 1));
 }

@@ -25,6 +25,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/expiry.c src/broker/expiry.h \
 	src/broker/inside.h \
 	src/broker/lease.c src/broker/lease.h \
+	src/broker/link.c src/broker/link.h \
 	src/broker/login.c src/broker/login.h \
 	src/broker/operate.c src/broker/operate.h \
 	src/broker/part.c src/broker/part.h \

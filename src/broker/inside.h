@@ -34,6 +34,7 @@
 #define TURN_RIPE        4096 /* delayed messages passed over, a queue */
 #define TURN_RELEASE     4096 /* messages given back by sessions whose time is up */
 #define TURN_LEASES      2048 /* leases that end, a queue */
+#define TURN_EXPIRED     2048 /* messages whose own time to live is over */
 #define TURN_ROWS        256  /* of statistics */
 
 #define MARK_DELAYED UINT64_MAX /* sent_mark of a message whose delay has not ended */
@@ -42,14 +43,18 @@ struct part {
     struct queue *queue;
     struct list clients;          /* of this queue, in any phase */
     struct list copy_subscribers; /* logged in */
-    struct tree room;             /* seats that have room, by number */
-    struct tree saved;            /* seats, by (saved_ms, number) */
+    struct tree room;             /* seats that have room, by (turn, number) */
+    struct list draining;         /* seats of links that wait for the end of a drain */
+    uint64_t turns;               /* the last turn that a link was given */
+    uint64_t used_ms;             /* when it last had a client, a call or a message */
+    struct tree saved;            /* seats, by when their time is up */
     struct list polls;            /* in the order in which they came */
     uint64_t poll_count;          /* of those */
     bool is_polls_turn;           /* before those that have room */
     struct purge *purge;          /* or NULL */
     uint64_t purged_ms;           /* when the last one began; 0: none */
     struct uuid dead_seen;        /* expiry has looked at dead letters up to here */
+    struct uuid ttl_seen;         /* and at the others' own times to live */
     struct list_node in_dirty;    /* linked: there may be something to dispatch */
     struct timer timers[PART_TIMERS];
     struct runner *runners[RUN_KINDS]; /* or NULL */
@@ -74,6 +79,11 @@ struct seat {
     uint64_t assign_tag;       /* the batch of the last ASSIGN */
     bool is_replay;            /* those that were sent go again */
     bool is_resumed_here;      /* the id before is not accepted in this term */
+    /* Of a link (broker/link.h); else 0. */
+    bool is_taking;
+    uint64_t turn;
+    struct credit_fields credit;
+    struct list_node in_draining;
 };
 
 /* A client is a connection, from its LOGIN on. */
@@ -103,6 +113,7 @@ struct client {
     enum client_phase phase;
     enum queue_type type;
     enum login_role role;
+    bool is_link;
 };
 
 struct broker {
@@ -121,6 +132,7 @@ struct broker {
     uint64_t config_version;
     uint64_t refusals[FAILURE_END - FAILURE_FIRST];
     uint32_t assigns_left; /* of this turn */
+    uint32_t expired;      /* in this turn */
     uint8_t has_ipv4;
     bool is_leading;
     bool is_held;

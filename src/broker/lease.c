@@ -74,12 +74,21 @@ return_unseen(struct broker *b, struct message *m, uint64_t order)
 }
 
 uint64_t
-lease_give_back(struct broker *b, struct message *m)
+return_to_place(struct broker *b, struct message *m)
 {
-    assert(m->place == PLACE_LEASED);
+    struct record_return back = {
+        .id = m->id, .ready_ms = m->ready_ms, .order = m->order, .is_unseen = 1};
+    m->queue->totals.returned++;
+    return return_one(b, m, &back);
+}
+
+uint64_t
+return_released(struct broker *b, struct message *m, uint64_t ready_ms)
+{
+    m->was_retried = true;
     struct record_return back = {
         .id = m->id,
-        .ready_ms = b->clock.time_ms,
+        .ready_ms = ready_ms,
         .order = m->queue->next_order,
     };
     m->queue->totals.returned++;

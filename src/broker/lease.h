@@ -14,8 +14,6 @@ uint64_t lease_begin(struct broker *b, struct message *m, uint64_t secs);
  * number of its own. Gives the same. */
 uint64_t
 lease_extend(struct broker *b, struct message *m, uint64_t secs, bool is_renewed);
-/* It comes back at once. Gives the same. m may be gone then. The caller dispatches. */
-uint64_t lease_give_back(struct broker *b, struct message *m);
 /* Leases that are over end, a turn's share. The caller dispatches. */
 void leases_expire(struct broker *b, struct part *part);
 /* Sets the timer of the one that ends first. */
@@ -29,5 +27,10 @@ returns_begin(struct broker *b, const struct queue *q, uint64_t stamp_ms);
 void returns_end(struct queue *q, const struct returning *how);
 /* One that is held and was sent to nobody: it does not count as given. */
 void return_unseen(struct broker *b, struct message *m, uint64_t order);
+/* The same, but it waits where it waited before. Gives what that rests on. */
+uint64_t return_to_place(struct broker *b, struct message *m);
+/* Its holder gives it back: it waits behind the others, from ready_ms on (0: after the
+ * queue's retry delay). Gives the same. m may be gone then. The caller dispatches. */
+uint64_t return_released(struct broker *b, struct message *m, uint64_t ready_ms);
 
 #endif

@@ -9,6 +9,7 @@
 #include "broker/dispatch.h"
 #include "broker/effects.h"
 #include "broker/inside.h"
+#include "broker/link.h"
 #include "broker/publish.h"
 #include "broker/session.h"
 
@@ -34,6 +35,10 @@ login_handle(struct broker *b, struct request *r)
         /* A second login; the network thread never lets one through. */
         effect_close(b, known, TAG_NONE);
         parcel_free(&r->parcel);
+        return;
+    }
+    if (r->login->link.name_size > 0) {
+        link_attach(b, r);
         return;
     }
     if (r->code != 0 && r->code <= FAILURE_QUEUE_TYPE) {

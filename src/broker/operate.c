@@ -179,7 +179,7 @@ broker_set_settings(struct broker *b,
         const struct setting_info *info = setting_info(set->items[i].id);
         if (set->items[i].value < info->least || set->items[i].value > info->most)
             return ST_RANGE;
-        if (set->items[i].id >= SETTING_MANUAL_COUNT && b->state->level < HF_LEVEL_PULL)
+        if (set->items[i].id >= settings_count(b->state->level))
             return ST_VERSION;
         if (set->items[i].id == SETTING_KEY_MODE && q->counts.messages > 0 &&
             set->items[i].value != q->settings[SETTING_KEY_MODE])
@@ -255,7 +255,7 @@ broker_close_role(struct broker *b,
         return 0;
     LIST_FOREACH (node, &part_of(q)->clients) {
         struct client *c = CONTAINER_OF(node, struct client, in_part);
-        if (c->role != role || c->phase != CLIENT_OPEN)
+        if (c->role != role || c->phase != CLIENT_OPEN || c->is_link)
             continue;
         effect_close(b, c, batch);
         c->phase = CLIENT_ENDING;

@@ -17,9 +17,12 @@
 static int
 compare_room(const struct tree_node *a, const struct tree_node *b)
 {
-    uint64_t x = CONTAINER_OF(a, struct seat, in_room)->session->number;
-    uint64_t y = CONTAINER_OF(b, struct seat, in_room)->session->number;
-    return (x > y) - (x < y);
+    const struct seat *x = CONTAINER_OF(a, struct seat, in_room);
+    const struct seat *y = CONTAINER_OF(b, struct seat, in_room);
+    if (x->turn != y->turn)
+        return x->turn < y->turn ? -1 : 1;
+    return (x->session->number > y->session->number) -
+           (x->session->number < y->session->number);
 }
 
 static int
@@ -27,6 +30,8 @@ compare_saved(const struct tree_node *a, const struct tree_node *b)
 {
     const struct session *x = CONTAINER_OF(a, struct seat, in_saved)->session;
     const struct session *y = CONTAINER_OF(b, struct seat, in_saved)->session;
+    if (x->is_link != y->is_link)
+        return x->is_link ? -1 : 1;
     if (x->saved_ms != y->saved_ms)
         return x->saved_ms < y->saved_ms ? -1 : 1;
     return (x->number > y->number) - (x->number < y->number);
@@ -53,6 +58,8 @@ part_new(struct broker *b, struct queue *q)
     list_init(&part->clients);
     list_init(&part->copy_subscribers);
     list_init(&part->polls);
+    list_init(&part->draining);
+    part->used_ms = b->clock.time_ms;
     tree_init(&part->room, compare_room);
     tree_init(&part->saved, compare_saved);
     for (unsigned kind = 0; kind < PART_TIMERS; kind++) {

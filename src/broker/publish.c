@@ -11,6 +11,7 @@
 #include "broker/effects.h"
 #include "broker/inside.h"
 #include "queue/dedup.h"
+#include "queue/level.h"
 
 #include <assert.h>
 
@@ -35,7 +36,19 @@ is_sound(const struct publish_fields *publish)
 {
     const struct message_fields *f = &publish->fields;
     return message_fields_are_good(f) &&
+           (publish->dedup_size == 0 || f->durability > 0) &&
            publish->body->size >= (uint64_t)f->key_size + f->attributes_size;
+}
+
+/* The publish that this one repeats, or NULL. */
+static const struct dedup *
+find_first(const struct broker *b,
+           const struct queue *q,
+           const struct publish_fields *publish)
+{
+    return publish->dedup_size == 0
+               ? NULL
+               : dedup_find(q, publish_dedup(publish), b->clock.time_ms);
 }
 
 unsigned
@@ -48,6 +61,8 @@ publish_check(const struct broker *b,
     const struct queue *q = part->queue;
     if (type == QUEUE_COPY)
         return b->is_memory_short ? FAILURE_NO_MEMORY : 0;
+    if (find_first(b, q, publish) != NULL)
+        return 0; /* it needs no room */
     if (q->counts.messages >= q->settings[SETTING_MAX_MESSAGES])
         return FAILURE_QUEUE_FULL;
     uint64_t cost = (uint64_t)publish->body->size + COST_EXTRA;
@@ -55,7 +70,8 @@ publish_check(const struct broker *b,
         return FAILURE_QUEUE_MEMORY;
     if (publish->body->size > BODY_MOST_BYTES)
         return FAILURE_QUEUE_MEMORY;
-    if (message_fields_level(&publish->fields) > b->state->level)
+    if (message_fields_level(&publish->fields) > b->state->level ||
+        (publish->dedup_size > 0 && b->state->level < HF_LEVEL_PULL))
         return FAILURE_LEVEL;
     if (!is_sound(publish))
         return FAILURE_INTERNAL;
@@ -137,8 +153,13 @@ publish_accept(struct broker *b,
         reply_ok(b, c, r, REPLY_SUBSCRIBERS, TAG_NONE);
         return;
     }
+    const struct dedup *first = find_first(b, c->part->queue, publish);
+    if (first != NULL) {
+        reply_id(b, c, r, &first->id, batch_barrier(b));
+        return;
+    }
     uint64_t tag;
-    struct uuid id = publish_message(b, c->part, publish, slice_of(NULL, 0), &tag);
+    struct uuid id = publish_message(b, c->part, publish, publish_dedup(publish), &tag);
     reply_id(b, c, r, &id, tag);
     dispatch(b, c->part);
 }

@@ -49,9 +49,9 @@ session_begin(struct broker *b, struct client *c, uint32_t capacity)
         .id = clock_session_id(&b->clock),
         .capacity = capacity,
     };
-    struct session *x =
-        session_open(b->state, part->queue, fields.session, &fields.id, capacity);
-    batch_add_session(b, part, RECORD_SESSION_OPEN, &fields);
+    struct session *x = session_open(b->state, part->queue, &fields, c->is_link);
+    batch_add_session(b, part, c->is_link ? RECORD_LINK_OPEN : RECORD_SESSION_OPEN,
+                      &fields);
     struct seat *seat = seat_new(part, x);
     seat->client = c;
     seat->assign_tag = batch_open_number(b);
@@ -61,6 +61,8 @@ session_begin(struct broker *b, struct client *c, uint32_t capacity)
 uint64_t
 session_deadline_ms(const struct session *x)
 {
+    if (x->is_link)
+        return x->saved_ms;
     return x->saved_ms + 1000 * x->queue->settings[SETTING_SAVED_SESSION_TIMEOUT_SECS];
 }
 
@@ -136,6 +138,8 @@ seat_leave(struct seat *seat)
 {
     if (tree_is_linked(&seat->in_room))
         tree_remove(&seat->part->room, &seat->in_room);
+    if (list_is_linked(&seat->in_draining))
+        list_remove(&seat->in_draining);
     seat->next_emit = NULL;
     seat->is_replay = false;
     if (seat->client != NULL)

@@ -8,13 +8,18 @@
 #include "broker/inside.h"
 #include "broker/lease.h"
 #include "broker/session.h"
+#include "queue/level.h"
+#include "queue/trail.h"
 
 #include <assert.h>
 
 /* 0, or the lowest code: that there is no such message comes before a bad ack, which
  * the parser may have found. */
 static unsigned
-check(const struct client *c, const struct request *r, struct message **ret_message)
+check(const struct broker *b,
+      const struct client *c,
+      const struct request *r,
+      struct message **ret_message)
 {
     if (r->code != 0 && r->code < FAILURE_NO_MESSAGE)
         return r->code;
@@ -24,8 +29,10 @@ check(const struct client *c, const struct request *r, struct message **ret_mess
         return FAILURE_NO_MESSAGE;
     if (r->code != 0)
         return r->code;
-    if (!r->settle.is_ack && m->fields.durability == 0)
+    if (r->settle.outcome == OUTCOME_REJECT && m->fields.durability == 0 && !c->is_link)
         return FAILURE_NACK;
+    if (r->settle.outcome == OUTCOME_RELEASE && b->state->level < HF_LEVEL_PULL)
+        return FAILURE_LEVEL;
     *ret_message = m;
     return 0;
 }
@@ -64,18 +71,55 @@ settle_message(struct broker *b, struct part *part, struct message *m, bool is_a
     return batch_open_number(b);
 }
 
+/* Gives what the outcome rests on. */
+static uint64_t
+carry_out(struct broker *b, struct message *m, const struct settle_fields *settle)
+{
+    if (settle->outcome == OUTCOME_UNSEEN)
+        return return_to_place(b, m);
+    if (settle->outcome == OUTCOME_RELEASE)
+        return return_released(
+            b, m, settle->has_retry ? b->clock.time_ms + settle->retry_ms : 0);
+    return settle_message(b, part_of(m->queue), m, settle->outcome == OUTCOME_ACK);
+}
+
+/* Keeps the reason with the message, wherever that is now. False: it is not kept,
+ * because the message is gone or has no trail, or the cluster's level has no reasons. */
+static bool
+keep_reason(struct broker *b, const struct queue *q, const struct settle_fields *settle)
+{
+    const struct queue *target = queue_dead_target(b->state, q);
+    struct message *m = queue_message(q, &settle->id);
+    struct slice text = blob_slice(settle->reason);
+    if (m == NULL && target != NULL)
+        m = queue_message(target, &settle->id);
+    if (m == NULL || m->trail == NULL || b->state->level < HF_LEVEL_LINKS ||
+        !trail_is_text(text))
+        return false;
+    struct record record;
+    record.type = RECORD_REASON;
+    record.queue = m->queue->number;
+    record.reason = (struct record_reason){m->id, text};
+    batch_begin(b, false);
+    trail_set_text(b->state, m, text);
+    batch_add(b, part_of(m->queue), &record);
+    return true;
+}
+
 void
 settle_handle(struct broker *b, struct client *c, struct request *r)
 {
     struct message *m = NULL;
-    unsigned code = check(c, r, &m);
+    unsigned code = check(b, c, r, &m);
     if (code != 0) {
         reply_refuse(b, c, r, code, batch_read_tag(b));
         seat_update(b, c->seat);
         return;
     }
     seat_message_leaves(c->seat, m);
-    uint64_t tag = settle_message(b, c->part, m, r->settle.is_ack);
+    uint64_t tag = carry_out(b, m, &r->settle);
+    if (r->settle.reason != NULL && keep_reason(b, c->part->queue, &r->settle))
+        tag = batch_open_number(b);
     reply_id(b, c, r, &r->settle.id, tag);
     seat_update(b, c->seat);
     dispatch(b, c->part);

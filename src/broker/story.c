@@ -5,6 +5,7 @@
 #include "queue/trail.h"
 
 #include <assert.h>
+#include <string.h>
 
 #define BY_LEASE "lease" /* why a message is held that no session has */
 
@@ -65,6 +66,10 @@ message_story(const struct message *m, uint64_t now_ms, struct message_story *re
         .deliveries = m->deliveries,
         .dropped = trail == NULL ? 0 : trail->dropped,
     };
+    if (trail != NULL && trail->text != NULL) {
+        ret_story->text_size = trail->text->size;
+        memcpy(ret_story->text, trail->text->data, trail->text->size);
+    }
     add(ret_story, m->fields.received_ms, 0, "received", "");
     for (uint8_t i = 0; trail != NULL && i < trail->count; i++) {
         const struct trail_event *e = &trail->events[i];

@@ -91,7 +91,7 @@ static bool
 is_long(const struct parcel *parcel)
 {
     return parcel->kind == PARCEL_DELIVERY &&
-           CONTAINER_OF(parcel, const struct delivery, parcel)->body_size >=
+           CONTAINER_OF(parcel, const struct delivery, parcel)->fields.body_size >=
                CONN_LONG_BYTES;
 }
 

@@ -27,9 +27,8 @@ node_queue_settings(const struct node *n,
                     uint32_t level,
                     uint64_t *ret_settings)
 {
-    int count = level < HF_LEVEL_PULL ? SETTING_MANUAL_COUNT : SETTING_COUNT;
     settings_defaults(tier, n->memory.limit_bytes, ret_settings);
-    for (int i = 0; i < count; i++)
+    for (unsigned i = 0; i < settings_count(level); i++)
         if (n->config->has_setting[i])
             ret_settings[i] = n->config->settings[i];
     ret_settings[SETTING_LOG_LEVEL] = n->config->log_level;

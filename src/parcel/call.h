@@ -81,26 +81,12 @@ struct call_send {
 struct call_message {
     struct call_handle handle;
     struct blob *body; /* as in struct message: body, key, attributes */
-    uint32_t body_size;
-    uint32_t attributes_size;
-    uint8_t attributes_kind; /* whose encoding: enum attributes_kind */
-    uint8_t key_size;
-    uint8_t type; /* 1 text, 2 binary */
-    uint8_t priority;
+    struct message_fields fields;
     uint32_t deliveries; /* with this one */
     uint64_t sequence;   /* its order in the queue: grows with each message accepted */
-    uint64_t received_ms;
-    uint64_t first_ms; /* of its first delivery; 0: there was none (peek) */
-    uint64_t until_ms; /* the lease's deadline */
+    uint64_t first_ms;   /* of its first delivery; 0: there was none (peek) */
+    uint64_t until_ms;   /* the lease's deadline */
     char origin[CALL_NAME_BYTES + 1]; /* a dead letter that was moved: where it died */
-};
-
-/* What a door knows of attributes that it did not write: nothing but whose they are. */
-enum attributes_kind {
-    ATTRIBUTES_NONE,
-    ATTRIBUTES_JSON, /* WebSocket: an object of strings */
-    ATTRIBUTES_SQS,
-    ATTRIBUTES_AMQP,
 };
 
 struct call_setting {

@@ -61,6 +61,9 @@ enum failure_kind {
     X(FAILURE_PRIORITY, 212, REQUEST, "Invalid priority.")                             \
     X(FAILURE_COPY_PRIORITY, 213, REQUEST,                                             \
       "Priority is only allowed for distribute type queue.")                           \
+    X(FAILURE_ATTRIBUTES, 214, REQUEST, "Invalid attributes.")                         \
+    X(FAILURE_TTL, 215, REQUEST, "Invalid ttl.")                                       \
+    X(FAILURE_DEDUP, 216, REQUEST, "Invalid dedupid.")                                 \
     /* Subscribers */                                                                  \
     X(FAILURE_CAPACITY, 300, REQUEST, "Invalid capacity.")                             \
     X(FAILURE_NO_MESSAGE, 301, ABSENT, "Invalid message id.")                          \
@@ -74,6 +77,8 @@ enum failure_kind {
     X(FAILURE_COPY_SUBSCRIBER, 306, REQUEST,                                           \
       "No incoming messages are allowed after successful login for copy queue "        \
       "subscribers.")                                                                  \
+    X(FAILURE_RETRY, 307, REQUEST, "Invalid retry.")                                   \
+    X(FAILURE_REASON, 308, REQUEST, "Invalid reason.")                                 \
     /* Administrators */                                                               \
     X(FAILURE_COMMAND, 400, REQUEST, "Invalid command (cmd).")                         \
     X(FAILURE_SUBSCRIBE, 401, REQUEST,                                                 \
@@ -122,7 +127,7 @@ enum failure_kind {
       "Settings changed, but the save may not survive a machine crash.")               \
     X(FAILURE_NOT_SYNCED, 507, DONE,                                                   \
       "Sync to file failed. This operation has eventual durability.")                  \
-    /* Calls alone (parcel/call.h): their protocols have names of their own for them */ \
+    /* Links and calls alone: their protocols have names of their own for them */      \
     X(FAILURE_NO_QUEUE, 600, ABSENT, "There is no such queue.")                        \
     X(FAILURE_QUEUE_DIFFERS, 601, CONFLICT,                                            \
       "The queue is there, with other settings.")                                      \
@@ -147,7 +152,11 @@ enum failure_kind {
     X(FAILURE_NO_ORIGIN, 613, ABSENT,                                                  \
       "Some messages stayed: they are no dead letters, or their queue is gone.")       \
     X(FAILURE_TARGET_FULL, 614, CONFLICT,                                              \
-      "The queue that messages should go to was full for five minutes.")
+      "The queue that messages should go to was full for five minutes.")              \
+    /* Links */                                                                        \
+    X(FAILURE_TASKS, 620, FULL, "The queue has as many clients as max-tasks allows.")  \
+    X(FAILURE_NAME, 621, REQUEST,                                                      \
+      "The name of a queue is 1 to 120 of A-Z a-z 0-9 - _ and the period.")
 /* clang-format on */
 
 #define FAILURE_LINE(name, number, kind, text) name = number,

@@ -36,6 +36,32 @@ request_new(enum parcel_kind kind, uint64_t conn, struct slice context)
     return NULL;
 }
 
+static uint8_t *
+put_part(uint8_t *at, struct slice part)
+{
+    return part.size == 0 ? at : mempcpy(at, part.data, part.size);
+}
+
+bool
+publish_set_parts(struct publish_fields *publish, const struct publish_parts *parts)
+{
+    assert(parts->key.size <= LIMIT_KEY_BYTES && parts->dedup.size <= DEDUP_BYTES);
+    size_t size = parts->body.size + parts->key.size + parts->attributes.size;
+    struct blob *body = blob_try_new(size + parts->dedup.size);
+    if (body == NULL)
+        return false;
+    uint8_t *at = put_part(body->data, parts->body);
+    at = put_part(at, parts->key);
+    at = put_part(at, parts->attributes);
+    (void)put_part(at, parts->dedup);
+    body->size = (uint32_t)size;
+    publish->body = body;
+    publish->fields.key_size = (uint8_t)parts->key.size;
+    publish->fields.attributes_size = (uint32_t)parts->attributes.size;
+    publish->dedup_size = (uint8_t)parts->dedup.size;
+    return true;
+}
+
 static void
 free_request(struct request *r)
 {
@@ -47,7 +73,11 @@ free_request(struct request *r)
         mem_free(r->admin);
     } else if (r->parcel.kind == PARCEL_PUBLISH) {
         blob_put(r->publish.body);
+    } else if (r->parcel.kind == PARCEL_SETTLE) {
+        blob_put(r->settle.reason);
     }
+    for (uint32_t i = 0; r->reply.is_detailed && i < r->reply.row_count; i++)
+        blob_put(r->reply.rows[i].dead_text);
     if (r->reply.shape == REPLY_MESSAGE && r->reply.rows != NULL)
         blob_put(r->reply.rows->body);
     mem_free(r->reply.rows);
@@ -84,6 +114,7 @@ parcel_free(struct parcel *parcel)
     case PARCEL_PROGRESS:
     case PARCEL_NOTICE:
     case PARCEL_PUSH:
+    case PARCEL_DRAINED:
     case PARCEL_PROBE:
     case PARCEL_CLOSE:
         mem_free(parcel);

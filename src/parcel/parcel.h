@@ -22,8 +22,8 @@ enum parcel_kind {
     /* network thread to core, and back as its reply: struct request */
     PARCEL_LOGIN,
     PARCEL_PUBLISH,
-    PARCEL_SETTLE, /* ack and nack */
-    PARCEL_CAPACITY,
+    PARCEL_SETTLE,   /* ack and nack */
+    PARCEL_CAPACITY, /* of a link: its credit */
     PARCEL_LOGOUT,
     PARCEL_ADMIN,
     PARCEL_REFUSED, /* a request that is nothing of these: code says why */
@@ -37,6 +37,7 @@ enum parcel_kind {
     PARCEL_DELIVERY, /* struct delivery: a message for a subscriber */
     PARCEL_NOTICE,   /* struct notice: an administrator took a held message */
     PARCEL_PUSH,     /* struct push: live statistics */
+    PARCEL_DRAINED,  /* struct drained: a link was given all that there is */
     PARCEL_PROBE,    /* struct parcel alone: a client that does not answer is closed */
     PARCEL_CLOSE,    /* struct parcel alone: close without a word and without a code */
 };
@@ -87,8 +88,53 @@ enum after_reply {
 /* A publish, also in a login and in addmsg. What the broker fills in is zero: the time,
  * and the body's size and CRC. */
 struct publish_fields {
-    struct blob *body; /* body, then key; or NULL */
+    struct blob *body; /* body, then key, then attributes; or NULL */
     struct message_fields fields;
+    uint8_t dedup_size; /* see publish_dedup() */
+};
+
+/* What a message is made of. All but the body may be empty. */
+struct publish_parts {
+    struct slice body;
+    struct slice key;        /* at most LIMIT_KEY_BYTES */
+    struct slice attributes; /* the caller sets their kind */
+    struct slice dedup;      /* at most DEDUP_BYTES */
+};
+
+/* Copies them into a new publish->body, and sets their sizes. False: no memory. */
+bool publish_set_parts(struct publish_fields *publish,
+                       const struct publish_parts *parts) MUST_USE;
+
+/* Its dedupid, or empty. It lies behind the blob's size, for no message keeps it. */
+static inline struct slice
+publish_dedup(const struct publish_fields *publish)
+{
+    return slice_of(publish->body->data + publish->body->size, publish->dedup_size);
+}
+
+/* What a holder makes of a message. */
+enum outcome {
+    OUTCOME_REJECT, /* a dead letter, or gone: on-reject */
+    OUTCOME_ACK,
+    OUTCOME_RELEASE, /* it waits again, behind the others */
+    OUTCOME_UNSEEN,  /* its door could not send it: it waits again as if never given */
+};
+
+struct settle_fields {
+    struct uuid id;
+    bool has_id;
+    bool has_retry; /* RELEASE: else the queue's retry delay counts */
+    enum outcome outcome;
+    uint32_t retry_ms;
+    struct blob *reason; /* 1 to LIMIT_REASON_BYTES of UTF-8; or NULL */
+};
+
+/* How many messages a link may be given. */
+struct credit_fields {
+    uint64_t limit; /* deliveries since it began */
+    /* Not 0: what cannot be used now is void, and a struct drained with this number
+     * says when that is so. */
+    uint64_t drain;
 };
 
 enum admin_command {
@@ -152,7 +198,18 @@ struct admin_fields {
  * 64 bits of the IPv6 one. */
 #define LOGIN_SOURCE_BYTES 9
 
+/* A link is a client that names its queue and has no password: its door has checked
+ * what it may do. Its requests need not wait for the login's reply; those behind a
+ * refusal get FAILURE_NO_QUEUE. broker/link.h says how it is given messages. */
+struct link_fields {
+    uint8_t name_size; /* 0: this is no link */
+    char name[LIMIT_QUEUE_NAME_BYTES];
+    bool may_create; /* the queue, if it is not there */
+    bool is_taking;  /* a subscriber's messages are gone when they are given */
+};
+
 struct login_fields {
+    struct link_fields link;            /* then only role counts beside it */
     uint32_t queue;                     /* queue number, known from the host name */
     uint8_t source[LOGIN_SOURCE_BYTES]; /* the client's, also through a relay */
     enum queue_type type;
@@ -193,6 +250,7 @@ struct message_view {
     struct message_fields fields;
     bool is_damaged;
     const char *dead_reason; /* of dead letters in lists; static */
+    struct blob *dead_text;  /* what their last holder said; a reference, or NULL */
     uint64_t dead_ms;
 };
 
@@ -206,10 +264,10 @@ struct reply {
     uint16_t code; /* 0: success, and shape counts; else of parcel/failure.h */
     enum reply_shape shape;
     enum after_reply after;
-    struct uuid id;  /* REPLY_ID, REPLY_SESSION, REPLY_MESSAGE */
-    uint64_t number; /* subscribers; FAILURE_NO_DATA: ms of the first data; _FLAG,
-                        _COUNT: not 0 when the field was there, but wrong (set
-                        when parsed) */
+    struct uuid id;          /* REPLY_ID, REPLY_SESSION, REPLY_MESSAGE */
+    uint64_t number;         /* subscribers; a link's login: max-message-bytes;
+                        FAILURE_NO_DATA: ms of the first data; _FLAG, _COUNT: not 0
+                        when the field was there, but wrong (set when parsed) */
     enum setting_id setting; /* FAILURE_SETTING, FAILURE_READ_ONLY */
     uint64_t live[STATS_COLUMNS];
     uint32_t row_count; /* of rows or history: malloc'ed, freed with the request */
@@ -238,12 +296,9 @@ struct request {
     union {
         struct login_fields *login; /* malloc'ed: it is large and rare */
         struct publish_fields publish;
-        struct {
-            struct uuid id;
-            bool has_id;
-            bool is_ack;
-        } settle;
+        struct settle_fields settle;
         uint32_t capacity;
+        struct credit_fields credit;
         struct admin_fields *admin; /* malloc'ed */
     };
     struct reply reply;
@@ -268,14 +323,11 @@ struct delivery {
     struct parcel parcel;
     struct uuid id;
     bool has_id;       /* false: a copy queue's message */
-    struct blob *body; /* a reference; body and key as in struct message */
-    uint32_t body_size;
-    uint8_t key_size;
-    uint8_t type;
-    uint64_t received_ms;
-    /* What the account of unsent bytes is charged: body_size + key_size + 128. The
-     * network thread reports the same number as sent when the frame is handed to TLS.
-     */
+    struct blob *body; /* a reference; as in struct message */
+    struct message_fields fields;
+    uint32_t deliveries; /* with this one; 0: the client is not told */
+    /* What the account of unsent bytes is charged: the blob's size + 128. The network
+     * thread reports the same number as sent when the frame is handed to TLS. */
     uint32_t charge_bytes;
 };
 
@@ -283,6 +335,11 @@ struct notice {
     struct parcel parcel;
     struct uuid id;
     bool is_moved; /* movedtodlq, else deleted */
+};
+
+struct drained {
+    struct parcel parcel;
+    uint64_t drain; /* of struct credit_fields */
 };
 
 struct push {

@@ -2,6 +2,7 @@
 #ifndef HF_PARCEL_STORY_H
 #define HF_PARCEL_STORY_H
 
+#include "base/limits.h"
 #include "base/uuid.h"
 
 #define STORY_MOST 18 /* a whole trail, when it came, and who has it */
@@ -19,6 +20,8 @@ struct message_story {
     uint64_t lease_until_ms; /* 0: it is under no lease */
     uint32_t deliveries;
     uint32_t dropped; /* events between the first ones and the last ones */
+    uint32_t text_size;
+    uint8_t text[LIMIT_REASON_BYTES]; /* the last reason that a holder gave */
     uint32_t count;
     struct story_event events[STORY_MOST]; /* oldest first */
 };

@@ -6,7 +6,8 @@
  *   - one that holds a durable message is saved;
  *   - one that holds none but has received one is saved while fewer than max-tasks are;
  *   - any other ends.
- * Only what is replicated is asked, so every node does the same. */
+ * Only what is replicated is asked, so every node does the same. A link that is saved so
+ * is ended by the new leader at once: only a leader can give its messages their orders. */
 #include "queue/admin.h"
 
 #include "base/limits.h"

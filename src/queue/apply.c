@@ -176,8 +176,8 @@ apply_session(struct state *s,
 {
     const struct record_session *fields = &record->session;
     enum record_type type = record->type;
-    if (type == RECORD_SESSION_OPEN) {
-        session_open(s, q, fields->session, &fields->id, fields->capacity);
+    if (type == RECORD_SESSION_OPEN || type == RECORD_LINK_OPEN) {
+        session_open(s, q, fields, type == RECORD_LINK_OPEN);
         return;
     }
     struct session *x = need_session(q, fields->session);
@@ -231,6 +231,10 @@ apply_in_queue(struct state *s,
     case RECORD_REDRIVE:
         apply_message(s, q, record, now_ms);
         break;
+    case RECORD_REASON:
+        trail_set_text(s, need_message(q, &record->reason.id), record->reason.text);
+        break;
+    case RECORD_LINK_OPEN:
     case RECORD_SESSION_OPEN:
     case RECORD_SESSION_RESUME:
     case RECORD_SESSION_CAPACITY:

@@ -31,7 +31,7 @@ static uint64_t
 mix_session(uint64_t h, const struct session *x)
 {
     uint64_t flags = (uint64_t)x->has_prev | (uint64_t)x->is_saved << 1 |
-                     (uint64_t)x->has_received << 2;
+                     (uint64_t)x->has_received << 2 | (uint64_t)x->is_link << 3;
     h = digest_mix(h, x->number);
     h = digest_mix_id(h, &x->id);
     if (x->has_prev)
@@ -59,8 +59,7 @@ mix_queue(uint64_t h, const struct queue *q, uint32_t level)
     h = digest_mix(h, q->created_ms);
     if (level >= HF_LEVEL_PULL)
         h = digest_mix(h, q->changed_ms);
-    int settings = level < HF_LEVEL_PULL ? SETTING_MANUAL_COUNT : SETTING_COUNT;
-    for (int i = 0; i < settings; i++)
+    for (unsigned i = 0; i < settings_count(level); i++)
         h = digest_mix(h, q->settings[i]);
     for (int i = 0; i < ROLE_COUNT; i++) {
         h = mix_login(h, &q->logins[i]);

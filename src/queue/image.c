@@ -128,7 +128,8 @@ write_session(struct image *image, const struct session *x)
     bytes_put_u64(b, x->number);
     bytes_put(b, x->id.b, UUID_SIZE);
     bytes_put(b, x->prev_id.b, UUID_SIZE);
-    bytes_put_u8(b, (uint8_t)(x->has_prev | x->is_saved << 1 | x->has_received << 2));
+    bytes_put_u8(b, (uint8_t)(x->has_prev | x->is_saved << 1 | x->has_received << 2 |
+                              x->is_link << 3));
     bytes_put_u32(b, x->capacity);
     bytes_put_u64(b, x->saved_ms);
     bytes_put_u64(b, x->next_held);

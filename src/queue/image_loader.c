@@ -187,7 +187,7 @@ load_queue(struct image_loader *l, struct reader *r)
 static bool
 session_is_good(const struct queue *q, const struct session *x, uint8_t flags)
 {
-    return x->number < q->next_session && flags < 8 && x->capacity > 0 &&
+    return x->number < q->next_session && flags < 16 && x->capacity > 0 &&
            x->capacity <= LIMIT_CAPACITY && x->saved_ms < RECORD_TIME_LIMIT &&
            x->next_held > 0 && x->next_held <= RECORD_NUMBER_LIMIT &&
            (x->has_prev || uuid_is_zero(&x->prev_id)) &&
@@ -214,6 +214,7 @@ load_session(struct image_loader *l, struct reader *r)
     x->has_prev = (flags & 1) != 0;
     x->is_saved = (flags & 2) != 0;
     x->has_received = (flags & 4) != 0;
+    x->is_link = (flags & 8) != 0;
     x->capacity = read_u32(r);
     x->saved_ms = read_u64(r);
     x->next_held = read_u64(r);

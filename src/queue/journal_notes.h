@@ -26,6 +26,7 @@ enum note_kind {
     NOTE_EPOCH,
     NOTE_LEVEL,
     NOTE_TRAIL,  /* a message had one event less */
+    NOTE_TEXT,   /* its trail had another text, or none */
     NOTE_ACCESS, /* an access key was another one, or none */
     NOTE_DEDUP,  /* a dedupid was there, or was not */
     NOTE_RUNS,   /* a queue had other runs */
@@ -95,6 +96,10 @@ struct note {
             struct trail_event lost;
             bool has_lost;
         } trail;
+        struct {
+            struct message *message;
+            struct blob *old; /* owned */
+        } text;
     };
 };
 

@@ -14,7 +14,7 @@
  * 3: logins that live on for a while beside a new one.
  * 4: settings and newer fields of messages as pairs of number and value.
  * 5: leases, and all else that the pull API needs.
- * 6: runs. */
+ * 6: runs; links, and all else that AMQP needs. */
 #define HF_LEVEL_FIRST 1
 #define HF_LEVEL_NOW   6 /* the highest that this program knows */
 
@@ -24,6 +24,7 @@
 #define HF_LEVEL_PAIRS       4
 #define HF_LEVEL_PULL        5
 #define HF_LEVEL_RUNS        6
+#define HF_LEVEL_LINKS       6
 
 /* What programs that know no higher level can keep. */
 #define LEVEL_QUEUES(level)     ((level) < HF_LEVEL_PULL ? 1024u : LIMIT_QUEUES)

@@ -30,7 +30,7 @@ queue_publish(struct state *s,
         .queue = q,
         .place = PLACE_WAITING,
         .order = publish->order,
-        .ready_ms = f->received_ms + (uint64_t)1000 * f->delay_secs,
+        .ready_ms = message_fields_ready_ms(f),
     };
     message_move(s, m, &spot, NULL);
     if (publish->dedup.size > 0)

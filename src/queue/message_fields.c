@@ -11,21 +11,9 @@
 #include "queue/trail.h"
 
 #include <assert.h>
-#include <stddef.h>
 
-struct late_field {
-    uint8_t number; /* 0: the end of the table */
-    uint8_t at;     /* the byte in struct message_fields */
-    uint8_t least;
-    uint8_t most;
-};
-
-#define LATE_FIELD(number, name, least, most)                                          \
-    {number, offsetof(struct message_fields, name), least, most},
-static const struct late_field late_fields[] = {LATE_FIELDS(LATE_FIELD){0, 0, 0, 0}};
-
-/* Behind these come blocks, which are written where they are not empty: the value is
- * the size of the bytes that follow it. */
+/* Behind LATE_FIELDS come blocks, which are written where they are not empty: the value
+ * is the size of the bytes that follow it. */
 #define LATE_BLOCKS     128
 #define LATE_ATTRIBUTES 128
 #define LATE_DEDUP      129 /* not in images: a queue keeps them by themselves */
@@ -35,37 +23,32 @@ struct late_blocks {
     struct slice dedup;
 };
 
-static inline uint8_t
-late_value(const struct message_fields *f, const struct late_field *late)
-{
-    return ((const uint8_t *)f)[late->at];
-}
+#define IS_WRITTEN(f, name) ((f)->name != message_fields_default().name)
 
 static inline bool
-is_written(const struct message_fields *f, const struct late_field *late)
+is_within(uint64_t value, uint64_t least, uint64_t most)
 {
-    const struct message_fields standard = message_fields_default();
-    return late_value(f, late) != late_value(&standard, late);
+    return value >= least && value <= most;
 }
 
 static uint8_t
 count_late(const struct message_fields *f)
 {
     uint8_t count = 0;
-    for (const struct late_field *late = late_fields; late->number != 0; late++)
-        count += is_written(f, late);
+#define COUNT(number, name, least, most) count = (uint8_t)(count + IS_WRITTEN(f, name));
+    LATE_FIELDS(COUNT)
     return count;
 }
 
 static void
 put_late(struct bytes *out, const struct message_fields *f)
 {
-    for (const struct late_field *late = late_fields; late->number != 0; late++) {
-        if (!is_written(f, late))
-            continue;
-        bytes_put_u8(out, late->number);
-        bytes_put_varint(out, late_value(f, late));
+#define PUT(number, name, least, most)                                                 \
+    if (IS_WRITTEN(f, name)) {                                                         \
+        bytes_put_u8(out, number);                                                     \
+        bytes_put_varint(out, f->name);                                                \
     }
+    LATE_FIELDS(PUT)
 }
 
 static uint8_t
@@ -115,7 +98,6 @@ get_late(struct reader *r,
          struct message_fields *f,
          struct late_blocks *blocks)
 {
-    const struct late_field *late = late_fields;
     uint8_t number = read_u8(r);
     uint64_t value = read_varint(r);
     if (r->bad || number <= *last)
@@ -123,14 +105,13 @@ get_late(struct reader *r,
     *last = number;
     if (number >= LATE_BLOCKS)
         return get_block(r, number, value, blocks);
-    while (late->number != 0 && late->number != number)
-        late++;
-    if (late->number == 0)
-        return ST_VERSION;
-    if (value > late->most)
-        return ST_CORRUPT;
-    ((uint8_t *)f)[late->at] = (uint8_t)value;
-    return is_written(f, late) ? ST_OK : ST_CORRUPT;
+#define GET(its_number, name, least, most)                                             \
+    if (number == its_number) {                                                        \
+        f->name = (__typeof__(f->name))value;                                          \
+        return value <= most && IS_WRITTEN(f, name) ? ST_OK : ST_CORRUPT;              \
+    }
+    LATE_FIELDS(GET)
+    return ST_VERSION;
 }
 
 /* After ST_VERSION all of them are read, too. */
@@ -155,17 +136,21 @@ get_all_late(struct reader *r,
 bool
 message_fields_are_good(const struct message_fields *f)
 {
-    for (const struct late_field *late = late_fields; late->number != 0; late++)
-        if (late_value(f, late) < late->least || late_value(f, late) > late->most)
-            return false;
-    return f->received_ms < RECORD_TIME_LIMIT && f->delay_secs <= LIMIT_LATER_SECS &&
-           f->key_size <= LIMIT_KEY_BYTES && f->type >= 1 && f->type <= 2 &&
+#define CHECK(number, name, least, most)                                               \
+    if (!is_within(f->name, least, most))                                              \
+        return false;
+    LATE_FIELDS(CHECK)
+    return f->received_ms < RECORD_TIME_LIMIT && f->delay_secs <= LIMIT_SCHEDULE_SECS &&
+           f->key_size <= LIMIT_KEY_BYTES && is_within(f->type, BODY_TEXT, BODY_AMQP) &&
            f->durability <= 2 && (f->attributes_kind != 0) == (f->attributes_size != 0);
 }
 
 uint32_t
 message_fields_level(const struct message_fields *f)
 {
+    if (f->type == BODY_AMQP || f->ttl_ms > 0 || f->delay_rest_ms > 0 ||
+        f->delay_secs > LIMIT_LATER_SECS)
+        return HF_LEVEL_LINKS;
     if (f->attributes_size > 0)
         return HF_LEVEL_PULL;
     return count_late(f) == 0 ? HF_LEVEL_FIRST : HF_LEVEL_PAIRS;
@@ -378,7 +363,7 @@ mix_trail(uint64_t h, const struct trail *trail)
         const struct trail_event *e = &trail->events[i];
         h = digest_mix(digest_mix(digest_mix(h, e->at_ms), e->session), e->kind);
     }
-    return h;
+    return trail->text == NULL ? h : digest_mix_bytes(h, blob_slice(trail->text));
 }
 
 uint64_t
@@ -407,8 +392,9 @@ digest_message(const struct message *m)
         h = digest_mix(digest_mix(h, m->given.first_ms), m->given.deliveries_before);
         h = digest_mix(h, (uint64_t)m->given.lease << 32 | m->given.origin);
     }
-    for (const struct late_field *late = late_fields; late->number != 0; late++)
-        if (is_written(f, late))
-            h = digest_mix(h, (uint64_t)late->number << 56 | late_value(f, late));
+#define MIX(number, name, least, most)                                                 \
+    if (IS_WRITTEN(f, name))                                                           \
+        h = digest_mix(h, (uint64_t)number << 56 | f->name);
+    LATE_FIELDS(MIX)
     return m->trail == NULL ? h : mix_trail(h, m->trail);
 }

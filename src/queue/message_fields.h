@@ -14,28 +14,44 @@
 
 #define MESSAGE_PRIORITIES 16
 
+/* How the bytes of a body are to be read. */
+enum body_type {
+    BODY_TEXT = 1,   /* the inside of a JSON string */
+    BODY_BINARY = 2, /* base64 */
+    BODY_AMQP = 3,   /* all sections of an AMQP 1.0 message, as they came */
+};
+
+/* In whose encoding the attributes of a message are. BODY_AMQP has its own inside. */
+enum attributes_kind {
+    ATTRIBUTES_NONE,
+    ATTRIBUTES_JSON, /* WebSocket: an object of strings */
+    ATTRIBUTES_SQS,
+};
+
 /* Without padding: it may be compared as bytes, and there may be a million. */
 struct message_fields {
-    uint64_t received_ms; /* cluster time */
-    uint32_t delay_secs;  /* ready = received_ms + 1000 * delay_secs */
-    uint32_t body_size;   /* of the inside of a JSON string */
-    uint32_t body_crc;    /* CRC-32C of it */
+    uint64_t received_ms;   /* cluster time */
+    uint32_t delay_secs;    /* it is ready so long after that, */
+    uint32_t delay_rest_ms; /* and this: below 1000 */
+    uint32_t ttl_ms;        /* it expires so long after received_ms; 0: never */
+    uint32_t body_size;
+    uint32_t body_crc; /* CRC-32C of it */
     uint32_t attributes_size;
     uint8_t key_size;        /* of the publisherkey; 0: none */
-    uint8_t type;            /* 1 text, 2 binary */
+    uint8_t type;            /* enum body_type */
     uint8_t durability;      /* 0 to 2 */
     uint8_t priority;        /* 1 goes first, 16 last */
     uint8_t attributes_kind; /* enum attributes_kind; 0: none */
     uint8_t unused[3];       /* 0 */
 };
 
-_Static_assert(sizeof(struct message_fields) == 32, "message_fields has no padding");
+_Static_assert(sizeof(struct message_fields) == 40, "message_fields has no padding");
 
 /* Those of a publish that says nothing of them. */
 static inline struct message_fields
 message_fields_default(void)
 {
-    return (struct message_fields){.type = 1, .durability = 1, .priority = 8};
+    return (struct message_fields){.type = BODY_TEXT, .durability = 1, .priority = 8};
 }
 
 /* Fields that came after the first tables of records and images: X(number there, name,
@@ -43,7 +59,16 @@ message_fields_default(void)
  * they differ from the default: a message without costs nothing. */
 #define LATE_FIELDS(X)                                                                 \
     X(1, priority, 1, MESSAGE_PRIORITIES)                                              \
-    X(2, attributes_kind, 0, 3)
+    X(2, attributes_kind, 0, 3)                                                        \
+    X(3, delay_rest_ms, 0, 999)                                                        \
+    X(4, ttl_ms, 0, UINT32_MAX)
+
+/* When it may be given for the first time. */
+static inline uint64_t
+message_fields_ready_ms(const struct message_fields *f)
+{
+    return f->received_ms + (uint64_t)1000 * f->delay_secs + f->delay_rest_ms;
+}
 
 /* Every field is in its range. */
 bool message_fields_are_good(const struct message_fields *f);

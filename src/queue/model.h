@@ -66,6 +66,7 @@ struct message {
     bool is_damaged : 1; /* its body is not what was published: for nobody */
     bool was_sent : 1;   /* leader: its whole frame was handed to TLS for this holder */
     bool is_unseen : 1;  /* leader: nothing of it was, by nobody who led */
+    bool was_retried : 1; /* leader: its holder gave it back */
 };
 
 struct session {
@@ -83,6 +84,7 @@ struct session {
     uint32_t held_count;
     bool has_prev;
     bool is_saved;
+    bool is_link;           /* it ends with its connection, and is never resumed */
     bool has_received;      /* it was given a message once */
     bool is_prev_forgotten; /* leader: prev_id is not accepted (not replicated) */
     void *leader;           /* the broker's part, NULL on followers */
@@ -95,6 +97,7 @@ struct queue_counts {
     uint64_t dead;
     uint64_t dead_for[DEAD_REASONS]; /* by dead_reason */
     uint64_t durable;                /* durability 1 and 2, dead ones too */
+    uint64_t with_ttl;               /* that have a time to live of their own */
     uint64_t memory_bytes;           /* body + key + 256 each */
     uint64_t saved_sessions;
 };
@@ -164,6 +167,15 @@ static inline uint64_t
 message_cost_bytes(const struct message *m)
 {
     return (uint64_t)m->body->size + 256;
+}
+
+/* Its own time to live is over. That of a dead letter does not count, wherever it is. */
+static inline bool
+message_is_expired(const struct message *m, uint64_t now_ms)
+{
+    return m->fields.ttl_ms != 0 &&
+           m->fields.received_ms + m->fields.ttl_ms <= now_ms &&
+           m->place != PLACE_DEAD && m->given.origin == 0;
 }
 
 #endif

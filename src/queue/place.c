@@ -53,6 +53,7 @@ count_message(struct queue *q, const struct message *m)
 {
     q->counts.messages++;
     q->counts.durable += m->fields.durability > 0;
+    q->counts.with_ttl += m->fields.ttl_ms > 0;
     q->counts.memory_bytes += message_cost_bytes(m);
     *q->all_bytes += message_cost_bytes(m);
 }
@@ -62,6 +63,7 @@ uncount_message(struct queue *q, const struct message *m)
 {
     q->counts.messages--;
     q->counts.durable -= m->fields.durability > 0;
+    q->counts.with_ttl -= m->fields.ttl_ms > 0;
     q->counts.memory_bytes -= message_cost_bytes(m);
     *q->all_bytes -= message_cost_bytes(m);
 }

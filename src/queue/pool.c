@@ -7,6 +7,7 @@
 #include "queue/place.h"
 
 #include "base/mem.h"
+#include "queue/trail.h"
 
 #include <assert.h>
 #include <string.h>
@@ -61,6 +62,8 @@ message_free(struct state *s, struct message *m)
     assert(m->place == PLACE_NONE);
     blob_put(m->body);
     m->body = NULL;
+    if (m->trail != NULL)
+        blob_put(m->trail->text);
     mem_free(m->trail);
     m->trail = NULL;
     if (POOL_IS_PLAIN) {

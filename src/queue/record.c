@@ -237,6 +237,13 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
     case RECORD_SESSION_CLOSE:
         put_session(out, record->type, &record->session);
         break;
+    case RECORD_LINK_OPEN:
+        put_session(out, RECORD_SESSION_OPEN, &record->session);
+        break;
+    case RECORD_REASON:
+        bytes_put(out, record->reason.id.b, UUID_SIZE);
+        bytes_put_slice(out, record->reason.text);
+        break;
     case RECORD_REDRIVE_SOME:
     case RECORD_PURGE:
         put_sweep(out, record->type, &record->sweep);

@@ -42,6 +42,7 @@ struct record {
         struct record_lease lease; /* LEASE, EXTEND */
         struct record_leases_over over;
         struct record_return back;
+        struct record_reason reason;
         struct record_sweep sweep;
         struct queue_run run;
         struct record_run_step step;

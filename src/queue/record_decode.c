@@ -10,6 +10,7 @@
 #include "queue/access.h"
 #include "queue/run.h"
 #include "queue/sweep.h"
+#include "queue/trail.h"
 
 #include <string.h>
 
@@ -298,6 +299,13 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
     case RECORD_SESSION_CLOSE:
         get_session(r, record->type, &record->session);
         return ST_OK;
+    case RECORD_LINK_OPEN:
+        get_session(r, RECORD_SESSION_OPEN, &record->session);
+        return ST_OK;
+    case RECORD_REASON:
+        read_id(r, &record->reason.id);
+        record->reason.text = read_slice(r, reader_left(r));
+        return trail_is_text(record->reason.text) ? ST_OK : ST_CORRUPT;
     case RECORD_REDRIVE_SOME:
     case RECORD_PURGE:
         get_sweep(r, record->type, &record->sweep);

@@ -40,10 +40,13 @@ enum record_type {
     RECORD_PURGE = 27,         /* waiting, held or dead ones are removed */
     RECORD_SESSION_CLOSE = 28, /* as SESSION_END, by an operator */
     /* From HF_LEVEL_PULL on: */
-    RECORD_LEASE = 29,         /* a waiting message is held until a time */
-    RECORD_EXTEND = 30,        /* until another time */
-    RECORD_LEASES_OVER = 31,   /* the times of some are up: they come back */
-    RECORD_RETURN = 32,        /* one that is held or leased comes back */
+    RECORD_LEASE = 29,       /* a waiting message is held until a time */
+    RECORD_EXTEND = 30,      /* until another time */
+    RECORD_LEASES_OVER = 31, /* the times of some are up: they come back */
+    RECORD_RETURN = 32,      /* one that is held or leased comes back */
+    RECORD_LINK_OPEN = 33,   /* HF_LEVEL_LINKS: as SESSION_OPEN, of a link */
+    RECORD_REASON =
+        34, /* HF_LEVEL_LINKS: why a message failed, in its holder's words */
     RECORD_DEDUPS_FORGET = 37, /* the oldest dedupids of a queue */
     RECORD_ACCESS_SET = 40,    /* an access key, new or with other fields */
     RECORD_ACCESS_DELETE = 41,
@@ -122,6 +125,11 @@ struct record_return {
     uint64_t order;
     uint64_t dead_order;
     uint8_t is_unseen; /* it was sent to nobody: 1 */
+};
+
+struct record_reason {
+    struct uuid id;
+    struct slice text; /* 1 to LIMIT_REASON_BYTES of UTF-8 */
 };
 
 /* An access key. */

@@ -135,7 +135,8 @@ end_as(struct state *s, struct session *x, enum trail_kind kind, struct returnin
 void
 session_end(struct state *s, struct session *x, struct returning *how)
 {
-    end_as(s, x, x->is_saved ? TRAIL_EXPIRED : TRAIL_ENDED, how);
+    enum trail_kind kind = x->is_saved ? TRAIL_EXPIRED : TRAIL_ENDED;
+    end_as(s, x, x->is_link ? TRAIL_DETACHED : kind, how);
 }
 
 void

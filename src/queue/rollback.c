@@ -34,6 +34,9 @@ forget(struct state *s, const struct note *note)
     case NOTE_ACCESS:
         mem_free_secret(note->access.old);
         break;
+    case NOTE_TEXT:
+        blob_put(note->text.old);
+        break;
     case NOTE_DEDUP:
         if (!note->dedup.is_new)
             mem_free(note->dedup.dedup);
@@ -165,6 +168,9 @@ undo(struct state *s, const struct note *note)
         break;
     case NOTE_LEVEL:
         s->level = note->level.old;
+        break;
+    case NOTE_TEXT:
+        trail_undo_text(s, note->text.message, note->text.old);
         break;
     case NOTE_TRAIL:
         if (s->image != NULL)

@@ -22,18 +22,18 @@
 struct session *
 session_open(struct state *s,
              struct queue *q,
-             uint64_t number,
-             const struct uuid *id,
-             uint32_t capacity)
+             const struct record_session *fields,
+             bool is_link)
 {
-    assert(number >= q->next_session && "session numbers only grow");
-    assert(queue_session(q, id) == NULL && "this session id is taken");
-    assert(capacity > 0 && capacity <= LIMIT_CAPACITY);
+    assert(fields->session >= q->next_session && "session numbers only grow");
+    assert(queue_session(q, &fields->id) == NULL && "this session id is taken");
+    assert(fields->capacity > 0 && fields->capacity <= LIMIT_CAPACITY);
     struct session *x = mem_calloc(1, sizeof *x);
     x->queue = q;
-    x->id = *id;
-    x->number = number;
-    x->capacity = capacity;
+    x->id = fields->id;
+    x->number = fields->session;
+    x->capacity = fields->capacity;
+    x->is_link = is_link;
     x->next_held = 1;
     list_init(&x->held);
     struct note *note = journal_note(s, NOTE_SESSION_NEW);
@@ -41,7 +41,7 @@ session_open(struct state *s,
         note->session_new.session = x;
         note->session_new.old_next = q->next_session;
     }
-    q->next_session = number + 1;
+    q->next_session = x->number + 1;
     place_session(x);
     return x;
 }

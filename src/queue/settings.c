@@ -74,6 +74,7 @@ static const struct setting_info table[SETTING_COUNT] = {
     [SETTING_KEY_MODE] = {"key-mode", false, KEY_MODE_NONE, KEY_MODE_FAIR,
                           KEY_MODE_NONE, KEY_MODE_NONE},
     [SETTING_KEY_LIMIT] = {"key-limit", false, 1, LIMIT_MESSAGES, 1, 1},
+    [SETTING_DELETE_UNUSED_SECS] = {"delete-unused-secs", false, 0, YEAR_SECS, 0, 0},
 };
 
 const struct setting_info *
@@ -185,22 +186,30 @@ settings_defaults(enum queue_tier tier, uint64_t memory_bytes, uint64_t *ret_val
 
 _Static_assert(SETTING_COUNT <= 32, "a set of settings is 32 bits");
 
+unsigned
+settings_count(uint32_t level)
+{
+    if (level < HF_LEVEL_PULL)
+        return SETTING_MANUAL_COUNT;
+    return level < HF_LEVEL_LINKS ? SETTING_DELETE_UNUSED_SECS : SETTING_COUNT;
+}
+
 uint32_t
 settings_named(uint32_t level)
 {
     if (level < HF_LEVEL_PAIRS)
         return 0;
-    unsigned count = level < HF_LEVEL_PULL ? SETTING_MANUAL_COUNT : SETTING_COUNT;
-    return (uint32_t)((UINT64_C(1) << count) - 1);
+    return (uint32_t)((UINT64_C(1) << settings_count(level)) - 1);
 }
 
 uint32_t
 settings_level(const uint64_t *values)
 {
+    uint32_t level = HF_LEVEL_FIRST;
     for (unsigned id = SETTING_MANUAL_COUNT; id < SETTING_COUNT; id++)
-        if (values[id] != table[id].standard)
-            return HF_LEVEL_PULL;
-    return HF_LEVEL_FIRST;
+        while (values[id] != table[id].standard && id >= settings_count(level))
+            level++;
+    return level;
 }
 
 uint16_t

@@ -44,6 +44,8 @@ enum setting_id {
     SETTING_DLQ_RETENTION_SECS, /* the same */
     SETTING_KEY_MODE,           /* enum key_mode */
     SETTING_KEY_LIMIT,
+    /* From HF_LEVEL_LINKS on: */
+    SETTING_DELETE_UNUSED_SECS, /* empty and without clients for so long; 0: it stays */
     SETTING_COUNT
 };
 
@@ -103,6 +105,8 @@ settings_defaults(enum queue_tier tier, uint64_t memory_bytes, uint64_t *ret_val
  * before a setting was there can be read for ever. */
 #define SETTINGS_LISTED 14
 
+/* How many settings a level has: the first ones. */
+unsigned settings_count(uint32_t level);
 /* Which settings are named at a level, a bit each; 0: they are a list. */
 uint32_t settings_named(uint32_t level);
 /* The level that a cluster needs to keep such values (queue/level.h). */

@@ -96,6 +96,7 @@ count_message(struct walk *walk, const struct message *m)
     walk->counts.dead += is_dead;
     walk->counts.dead_for[m->dead_reason % DEAD_REASONS] += is_dead;
     walk->counts.durable += m->fields.durability > 0;
+    walk->counts.with_ttl += m->fields.ttl_ms > 0;
     walk->counts.memory_bytes += message_cost_bytes(m);
     walk->waiting += m->place == PLACE_WAITING;
 }
@@ -238,6 +239,7 @@ check_counts(const struct walk *walk)
            check_count(walk, "leased messages", says->leased, is->leased) &&
            check_count(walk, "dead messages", says->dead, is->dead) &&
            check_count(walk, "durable messages", says->durable, is->durable) &&
+           check_count(walk, "messages with a ttl", says->with_ttl, is->with_ttl) &&
            check_count(walk, "bytes", says->memory_bytes, is->memory_bytes) &&
            check_count(walk, "saved sessions", says->saved_sessions,
                        is->saved_sessions) &&

@@ -2,6 +2,8 @@
 #include "queue/trail.h"
 
 #include "base/mem.h"
+#include "base/text.h"
+#include "queue/image.h"
 #include "queue/journal_notes.h"
 #include "queue/level.h"
 
@@ -26,6 +28,7 @@ static const struct {
     [TRAIL_REDRIVEN] = {"redriven", ""},
     [TRAIL_OVERDUE] = {"returned", "lease-over"},
     [TRAIL_EXHAUSTED] = {"dead", "attempts"},
+    [TRAIL_DETACHED] = {"returned", "link-end"},
 };
 
 const char *
@@ -123,6 +126,49 @@ trail_undo(struct message *m, const struct trail_event *lost)
     }
 }
 
+struct blob *
+trail_get_text(const struct message *m)
+{
+    return m->trail == NULL || m->trail->text == NULL ? NULL : blob_get(m->trail->text);
+}
+
+bool
+trail_is_text(struct slice text)
+{
+    return text.size > 0 && text.size <= LIMIT_REASON_BYTES && utf8_is_valid(text);
+}
+
+/* Takes the reference, and gives that of the text before. */
+static struct blob *
+swap_text(struct state *s, struct message *m, struct blob *text)
+{
+    assert(m->trail != NULL && "a reason for a message that never failed");
+    if (s->image != NULL)
+        image_touch(s->image, m);
+    struct blob *old = m->trail->text;
+    m->trail->text = text;
+    return old;
+}
+
+void
+trail_set_text(struct state *s, struct message *m, struct slice text)
+{
+    struct blob *old = swap_text(s, m, blob_copy(text));
+    struct note *note = journal_note(s, NOTE_TEXT);
+    if (note == NULL) {
+        blob_put(old);
+        return;
+    }
+    note->text.message = m;
+    note->text.old = old;
+}
+
+void
+trail_undo_text(struct state *s, struct message *m, struct blob *old)
+{
+    blob_put(swap_text(s, m, old));
+}
+
 void
 trail_encode(struct bytes *out, const struct trail *trail)
 {
@@ -133,6 +179,8 @@ trail_encode(struct bytes *out, const struct trail *trail)
         bytes_put_u64(out, trail->events[i].session);
         bytes_put_u8(out, trail->events[i].kind);
     }
+    if (trail->text != NULL)
+        bytes_put_slice(out, blob_slice(trail->text));
 }
 
 enum status
@@ -162,10 +210,12 @@ trail_decode(struct reader *r, struct message *m)
                   e->session < RECORD_NUMBER_LIMIT && e->kind > 0 &&
                   e->kind < TRAIL_KIND_COUNT;
     }
-    if (!is_good || !reader_done(r)) {
+    struct slice text = read_slice(r, reader_left(r));
+    if (!is_good || (text.size > 0 && !trail_is_text(text))) {
         mem_free(t);
         return ST_CORRUPT;
     }
+    t->text = text.size > 0 ? blob_copy(text) : NULL;
     m->trail = t;
     return ST_OK;
 }

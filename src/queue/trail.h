@@ -25,6 +25,8 @@ enum trail_kind {
     /* From HF_LEVEL_PULL on: */
     TRAIL_OVERDUE = 10,   /* given back: its lease ended */
     TRAIL_EXHAUSTED = 11, /* dead: given as often as it may be */
+    /* From HF_LEVEL_LINKS on: */
+    TRAIL_DETACHED = 12, /* given back: its link ended */
     TRAIL_KIND_COUNT
 };
 
@@ -35,7 +37,8 @@ struct trail_event {
 };
 
 struct trail {
-    uint32_t dropped; /* events between TRAIL_FIRST and the rest */
+    struct blob *text; /* the last reason that a holder gave, or NULL */
+    uint32_t dropped;  /* events between TRAIL_FIRST and the rest */
     uint8_t count;
     uint8_t capacity;
     struct trail_event events[];
@@ -47,6 +50,12 @@ const char *trail_name(uint8_t kind);
 const char *trail_reason(uint8_t kind);
 /* The kind that says so. */
 uint8_t trail_of_death(enum dead_reason reason);
+/* The last reason that a holder gave for its failure: a new reference, or NULL. */
+struct blob *trail_get_text(const struct message *m);
+/* May this be one? */
+bool trail_is_text(struct slice text);
+/* A verb (queue/verbs.h), of a message that has a trail: this is it now. */
+void trail_set_text(struct state *s, struct message *m, struct slice text);
 
 /* The rest is for src/queue alone. */
 
@@ -55,6 +64,8 @@ uint8_t trail_of_death(enum dead_reason reason);
 void trail_add(struct state *s, struct message *m, const struct trail_event *event);
 /* Takes the newest event back; lost: what it pushed out, or NULL. */
 void trail_undo(struct message *m, const struct trail_event *lost);
+/* Puts the text before back; takes the reference. */
+void trail_undo_text(struct state *s, struct message *m, struct blob *old);
 void trail_encode(struct bytes *out, const struct trail *trail);
 /* Of a message that has none. ST_CORRUPT, ST_NOMEM. */
 enum status trail_decode(struct reader *r, struct message *m) MUST_USE;

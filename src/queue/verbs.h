@@ -82,9 +82,8 @@ void queue_end_leases(struct state *s,
 
 struct session *session_open(struct state *s,
                              struct queue *q,
-                             uint64_t number,
-                             const struct uuid *id,
-                             uint32_t capacity);
+                             const struct record_session *fields,
+                             bool is_link);
 /* Saved no longer; the old id becomes prev_id. */
 void session_resume(struct state *s,
                     struct session *x,

@@ -102,7 +102,7 @@ is_same_request(const struct request *a, const struct request *b)
         return is_same_admin(a->admin, b->admin);
     if (a->parcel.kind == PARCEL_SETTLE)
         return a->settle.has_id == b->settle.has_id &&
-               a->settle.is_ack == b->settle.is_ack &&
+               a->settle.outcome == b->settle.outcome &&
                uuid_compare(&a->settle.id, &b->settle.id) == 0;
     return a->parcel.kind != PARCEL_CAPACITY || a->capacity == b->capacity;
 }

@@ -234,6 +234,18 @@ fit_step(struct fit *fit, const struct queue *q, struct record_run_step *step)
     return true;
 }
 
+/* For the first dead letter: it has a trail, if the level has them. */
+static bool
+fit_reason(const struct queue *q, struct record_reason *fields)
+{
+    const struct tree_node *first = tree_first(&q->dead);
+    if (first == NULL)
+        return false;
+    const struct message *m = CONTAINER_OF(first, struct message, in_ids);
+    fields->id = m->id;
+    return m->trail != NULL;
+}
+
 /* Rows come in time order. */
 static bool
 fit_row(struct fit *fit, uint64_t *at_secs)
@@ -269,6 +281,10 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_SESSION_RECEIVED:
     case RECORD_SESSION_CLOSE:
         return fit_session(fit->state, q, record->type, &record->session);
+    case RECORD_LINK_OPEN:
+        return fit_session(fit->state, q, RECORD_SESSION_OPEN, &record->session);
+    case RECORD_REASON:
+        return fit_reason(q, &record->reason);
     case RECORD_REDRIVE_SOME:
     case RECORD_PURGE:
         return fit_sweep(q, &record->sweep);

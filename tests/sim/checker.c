@@ -333,7 +333,7 @@ check_delay(struct sim *s,
 {
     uint64_t delay_us = 1000000ull * m->fields.delay_secs;
     uint64_t slack_us = 20000 + delay_us / 1000;
-    if (d->received_ms + delay_us / 1000 > broker_cluster_time_ms(b))
+    if (d->fields.received_ms + delay_us / 1000 > broker_cluster_time_ms(b))
         sim_violation(s, "not-early: m%llu has a delay of %u s",
                       (unsigned long long)m->key, m->fields.delay_secs);
     if (s->has_restarted)
@@ -357,7 +357,7 @@ check_delivery(struct checker *k,
     unsigned long long key = m->key;
     checker_bind(k, s, m, &d->id);
     checker_body(s, m, d->body);
-    if (d->body_size != m->fields.body_size || d->type != m->fields.type)
+    if (d->fields.body_size != m->fields.body_size || d->fields.type != m->fields.type)
         sim_violation(s, "body-intact: m%llu is delivered as another", key);
     s->counts.delivered++;
     if (m->is_fuzzy)

@@ -122,7 +122,7 @@ check_given(struct sim *s,
     uint64_t begin_ms = got->until_ms - 1000 * secs;
     if (m->is_gone)
         sim_violation(s, "gone: p%llu was finished and is given again", key);
-    if (begin_ms < got->received_ms + 1000 * m->delay_secs)
+    if (begin_ms < got->fields.received_ms + 1000 * m->delay_secs)
         sim_violation(s, "not-early: p%llu has a delay of %u s", key, m->delay_secs);
     if (s->options.mode != MODE_KILLS)
         return;

@@ -157,6 +157,7 @@ take_parcel(struct sim *s, struct sim_client *c, const struct parcel *parcel)
         checker_noticed(s->checker, c, (const struct notice *)(const void *)parcel);
         break;
     case PARCEL_PUSH:
+    case PARCEL_DRAINED:
     case PARCEL_PROBE: /* it answers */
     case PARCEL_CLOSE: /* the hang-up follows */
         break;

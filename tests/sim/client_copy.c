@@ -23,7 +23,7 @@ static bool
 read_body(const struct delivery *d, struct copy_mark *ret_mark, uint32_t *ret_client)
 {
     char text[BODY_BYTES + 1] = "";
-    if (d->body->size > BODY_BYTES || d->body->size != d->body_size)
+    if (d->body->size > BODY_BYTES || d->body->size != d->fields.body_size)
         return false;
     memcpy(text, d->body->data, d->body->size);
     if (text[0] != 'c' || strlen(text) != 26)

@@ -68,7 +68,7 @@ settle(struct sim *s, struct sim_client *c, struct holding *h, bool is_ack)
     struct request *r = client_request(c, op, PARCEL_SETTLE);
     r->settle.id = m->id;
     r->settle.has_id = true;
-    r->settle.is_ack = is_ack;
+    r->settle.outcome = is_ack ? OUTCOME_ACK : OUTCOME_REJECT;
     client_send(s, c, r);
 }
 

@@ -162,7 +162,8 @@ on_settle(struct stage *stage, const struct words *words)
 {
     struct request *r = world_request(PARCEL_SETTLE, conn_of(words));
     r->code = (uint16_t)number(words, "code", 0);
-    r->settle.is_ack = strcmp(word(words, 0), "ack") == 0;
+    r->settle.outcome =
+        strcmp(word(words, 0), "ack") == 0 ? OUTCOME_ACK : OUTCOME_REJECT;
     r->settle.has_id = name_find(&stage->show.messages, word(words, 2), &r->settle.id);
     world_send(&stage->world, r);
 }

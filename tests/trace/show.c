@@ -309,10 +309,11 @@ show_delivery(struct show *show, const struct delivery *d)
     if (d->has_id)
         bytes_printf(out, "%s ", name_of(&show->messages, &d->id));
     bytes_put_text(out, "body=");
-    put_text(out, slice_of(d->body->data, d->body_size));
-    if (d->key_size > 0) {
+    put_text(out, slice_of(d->body->data, d->fields.body_size));
+    if (d->fields.key_size > 0) {
         bytes_put_text(out, " key=");
-        put_text(out, slice_of(d->body->data + d->body_size, d->key_size));
+        put_text(out,
+                 slice_of(d->body->data + d->fields.body_size, d->fields.key_size));
     }
     bytes_put_text(out, "\n");
 }

@@ -247,7 +247,7 @@ put_body(struct smq_answer *a, const struct call_message *m)
 {
     struct bytes *out = &a->x->response.body;
     struct bytes *text = &a->tools->text;
-    struct slice json = slice_of(m->body->data, m->body_size);
+    struct slice json = slice_of(m->body->data, m->fields.body_size);
     uint8_t md5[MD5_BYTES];
     bytes_clear(text);
     bool is_text = json_unescape(json, text) == ST_OK;
@@ -284,11 +284,11 @@ put_message(struct smq_answer *a, const struct call_message *m)
         xml_put_number(out, "NextVisibleTime", m->until_ms);
     }
     put_body(a, m);
-    xml_put_number(out, "EnqueueTime", m->received_ms);
+    xml_put_number(out, "EnqueueTime", m->fields.received_ms);
     xml_put_number(out, "FirstDequeueTime",
-                   m->first_ms == 0 ? m->received_ms : m->first_ms);
+                   m->first_ms == 0 ? m->fields.received_ms : m->first_ms);
     xml_put_number(out, "DequeueCount", m->deliveries);
-    xml_put_number(out, "Priority", m->priority);
+    xml_put_number(out, "Priority", m->fields.priority);
 }
 
 void

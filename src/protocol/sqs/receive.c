@@ -168,7 +168,7 @@ put_system(struct answering *b,
         put_pair(b, "SenderId",
                  kept->sender.size > 0 ? kept->sender : slice_from_text(SQS_ACCOUNT));
     if ((wanted & WANT_SENT) != 0)
-        output_pair_number(o, "Attribute", "SentTimestamp", m->received_ms);
+        output_pair_number(o, "Attribute", "SentTimestamp", m->fields.received_ms);
     if ((wanted & WANT_COUNT) != 0)
         output_pair_number(o, "Attribute", "ApproximateReceiveCount", m->deliveries);
     if ((wanted & WANT_FIRST) != 0)
@@ -176,7 +176,7 @@ put_system(struct answering *b,
                            m->first_ms);
     if ((wanted & WANT_GROUP) != 0)
         put_pair(b, "MessageGroupId",
-                 slice_of(m->body->data + m->body_size, m->key_size));
+                 slice_of(m->body->data + m->fields.body_size, m->fields.key_size));
     if ((wanted & WANT_DEDUP) != 0)
         put_pair(b, "MessageDeduplicationId", kept->dedup);
     if ((wanted & WANT_SEQUENCE) != 0 && b->is_fifo)
@@ -203,7 +203,8 @@ struct body {
 static struct body
 body_of(struct answering *b, const struct call_message *m)
 {
-    struct body body = {slice_of(m->body->data, m->body_size), m->type == TYPE_BINARY};
+    struct body body = {slice_of(m->body->data, m->fields.body_size),
+                        m->fields.type == TYPE_BINARY};
     struct bytes *plain = &b->tools->scratch, *encoded = &b->tools->text;
     struct slice text = body.wire;
     if (!b->out.is_xml || body.is_base64)
@@ -241,10 +242,12 @@ kept_of(struct answering *b, const struct call_message *m)
 {
     struct kept kept = {0};
     struct slice block =
-        slice_of(m->body->data + m->body_size + m->key_size, m->attributes_size);
-    if (m->attributes_kind == ATTRIBUTES_JSON)
+        slice_of(m->body->data + m->fields.body_size + m->fields.key_size,
+                 m->fields.attributes_size);
+    if (m->fields.attributes_kind == ATTRIBUTES_JSON)
         kept_from_json(block, &b->tools->converted, &kept);
-    else if (m->attributes_kind != ATTRIBUTES_SQS || kept_read(block, &kept) != ST_OK)
+    else if (m->fields.attributes_kind != ATTRIBUTES_SQS ||
+             kept_read(block, &kept) != ST_OK)
         return (struct kept){0};
     return kept;
 }

@@ -64,10 +64,10 @@ format(const struct delivery *delivery, size_t body_size, struct bytes *out)
     const uint8_t *body = delivery->body->data;
     struct message_text m = {
         .id = delivery->has_id ? &delivery->id : NULL,
-        .key = slice_of(body + delivery->body_size, delivery->key_size),
+        .key = slice_of(body + delivery->fields.body_size, delivery->fields.key_size),
         .body = slice_of(body, body_size),
-        .type = delivery->type,
-        .received_secs = delivery->received_ms / 1000,
+        .type = delivery->fields.type,
+        .received_secs = delivery->fields.received_ms / 1000,
     };
     message_put(&m, out);
 }
@@ -75,7 +75,7 @@ format(const struct delivery *delivery, size_t body_size, struct bytes *out)
 void
 delivery_format(const struct delivery *delivery, struct bytes *out)
 {
-    format(delivery, delivery->body_size, out);
+    format(delivery, delivery->fields.body_size, out);
 }
 
 size_t
@@ -84,9 +84,9 @@ delivery_format_around(const struct delivery *delivery,
                        struct bytes *out)
 {
     size_t rest = gap.from + gap.size;
-    size_t count = delivery->body_size - rest;
-    size_t end =
-        LITERAL_SIZE(DATE_FIELD "}") + decimal_size(delivery->received_ms / 1000);
+    size_t count = delivery->fields.body_size - rest;
+    size_t end = LITERAL_SIZE(DATE_FIELD "}") +
+                 decimal_size(delivery->fields.received_ms / 1000);
     format(delivery, gap.from, out);
     uint8_t *at = bytes_extend(out, count) - end; /* the end moves behind the rest */
     memmove(at + count, at, end);

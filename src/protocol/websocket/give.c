@@ -89,7 +89,8 @@ put_plain(struct stream *s, const struct delivery *d)
     size_t filled =
         (output_unsent_bytes(&s->out) + BEFORE_BODY_MOST) % OUTPUT_RECORD_BYTES;
     struct body_gap gap = {.from = OUTPUT_RECORD_BYTES - filled};
-    gap.size = (d->body_size - gap.from) / OUTPUT_RECORD_BYTES * OUTPUT_RECORD_BYTES;
+    gap.size =
+        (d->fields.body_size - gap.from) / OUTPUT_RECORD_BYTES * OUTPUT_RECORD_BYTES;
     size_t begin = ws_encode_begin(out);
     size_t tail = delivery_format_around(d, gap, out);
     ws_encode_end_around(out, begin, WS_TEXT, false, gap.size);
@@ -104,7 +105,7 @@ pack(struct stream *s, const struct delivery *d)
     struct websocket_tools *tools = s->tools;
     struct packed_body *last = &tools->packed;
     if (!d->has_id && last->body == d->body && last->window_bits == ws->window_bits &&
-        last->received_ms == d->received_ms)
+        last->received_ms == d->fields.received_ms)
         return last->frame;
     struct bytes text = {0};
     delivery_format(d, &text);
@@ -114,7 +115,7 @@ pack(struct stream *s, const struct delivery *d)
         .body = d->has_id ? NULL : blob_get(d->body),
         .frame = ws_pack_payload(tools->codec, ws->window_bits,
                                  slice_of(text.data, text.size)),
-        .received_ms = d->received_ms,
+        .received_ms = d->fields.received_ms,
         .window_bits = ws->window_bits,
     };
     bytes_fini(&text);
@@ -153,7 +154,7 @@ deliver(struct stream *s, const struct delivery *d)
         s->ending = ENDING_NO_MEMORY;
         return;
     }
-    if (d->body_size < LONG_BYTES || s->out.borrowed.blob != NULL) {
+    if (d->fields.body_size < LONG_BYTES || s->out.borrowed.blob != NULL) {
         size_t begin = ws_encode_begin(out);
         delivery_format(d, out);
         end_frame(s, begin);
@@ -204,9 +205,10 @@ websocket_give(struct stream *s, struct parcel *parcel)
         s->ending = ENDING_SILENT;
         break;
     case PARCEL_CALL:
+    case PARCEL_DRAINED:
     case PARCEL_CLOSED:
     case PARCEL_PROGRESS:
-        assert(false && "ours, never the broker's");
+        assert(false && "the broker sends none of these to a session");
     }
     parcel_free(parcel);
 }

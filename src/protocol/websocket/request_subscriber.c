@@ -33,7 +33,7 @@ parse_settle(struct request_parser *p,
     r->settle.has_id = field_id(p, json_find(&p->object, "id"), &r->settle.id);
     if (!field_whole(ack, 0, 1, &value))
         code_add(&code, FAILURE_ACK);
-    r->settle.is_ack = value == 1;
+    r->settle.outcome = value == 1 ? OUTCOME_ACK : OUTCOME_REJECT;
     r->code = code;
     return r;
 }

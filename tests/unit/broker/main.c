@@ -23,6 +23,7 @@ main(void)
     srunner_add_suite(runner, suite_rows());
     srunner_add_suite(runner, suite_runs());
     srunner_add_suite(runner, suite_keys());
+    srunner_add_suite(runner, suite_link());
     srunner_add_suite(runner, suite_lease());
     srunner_add_suite(runner, suite_send());
     srunner_run_all(runner, CK_ENV);

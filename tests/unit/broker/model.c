@@ -117,7 +117,7 @@ on_success(struct model *m, struct model_client *client, const struct request *r
             : r->parcel.kind == PARCEL_ADMIN ? r->admin->publish.fields.durability
                                              : r->login->publish.fields.durability;
     }
-    if (r->parcel.kind == PARCEL_SETTLE && r->settle.is_ack) {
+    if (r->parcel.kind == PARCEL_SETTLE && r->settle.outcome == OUTCOME_ACK) {
         model_message(m, &r->settle.id)->is_acked = true;
         m->acked++;
     }

@@ -115,8 +115,8 @@ settle(struct model *m)
     struct request *r = model_request(m, client, PARCEL_SETTLE);
     r->settle.has_id = model_random(m, 30) != 0;
     r->settle.id = pick_message(m, client);
-    r->settle.is_ack = model_random(m, 4) != 0;
-    if (r->settle.is_ack)
+    r->settle.outcome = model_random(m, 4) != 0 ? OUTCOME_ACK : OUTCOME_REJECT;
+    if (r->settle.outcome == OUTCOME_ACK)
         model_message(m, &r->settle.id)->is_asked = true;
     world_send(&m->world, r);
 }

@@ -13,6 +13,7 @@ Suite *suite_clock(void);
 Suite *suite_damaged(void);
 Suite *suite_ids(void);
 Suite *suite_keys(void);
+Suite *suite_link(void);
 Suite *suite_lease(void);
 Suite *suite_login(void);
 Suite *suite_model(void);

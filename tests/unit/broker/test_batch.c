@@ -278,7 +278,7 @@ ack(struct uuid id)
     struct request *r = world_request(PARCEL_SETTLE, 2);
     r->settle.has_id = true;
     r->settle.id = id;
-    r->settle.is_ack = true;
+    r->settle.outcome = OUTCOME_ACK;
     world_send(&w, r);
 }
 

@@ -147,7 +147,7 @@ START_TEST(what_makes_room_goes_on)
         r = world_request(PARCEL_SETTLE, SUBSCRIBER);
         r->settle.has_id = true;
         r->settle.id = ids[i];
-        r->settle.is_ack = i == 0;
+        r->settle.outcome = i == 0 ? OUTCOME_ACK : OUTCOME_REJECT;
         ck_assert_uint_eq(code_of(r), 0);
     }
     uint64_t batch;

@@ -44,13 +44,13 @@ check_received(const char *text, const char *key, const char *attributes)
     ck_assert_uint_eq(reply->message_count, 1);
     const struct call_message *m = &reply->messages[0];
     const uint8_t *at = m->body->data;
-    ck_assert(slice_equal(slice_of(at, m->body_size), slice_from_text(text)));
-    at += m->body_size;
-    ck_assert(slice_equal(slice_of(at, m->key_size), slice_from_text(key)));
-    at += m->key_size;
-    ck_assert(
-        slice_equal(slice_of(at, m->attributes_size), slice_from_text(attributes)));
-    ck_assert_uint_eq(m->attributes_kind,
+    ck_assert(slice_equal(slice_of(at, m->fields.body_size), slice_from_text(text)));
+    at += m->fields.body_size;
+    ck_assert(slice_equal(slice_of(at, m->fields.key_size), slice_from_text(key)));
+    at += m->fields.key_size;
+    ck_assert(slice_equal(slice_of(at, m->fields.attributes_size),
+                          slice_from_text(attributes)));
+    ck_assert_uint_eq(m->fields.attributes_kind,
                       attributes[0] == '\0' ? ATTRIBUTES_NONE : ATTRIBUTES_SQS);
     parcel_free(&reply->parcel);
 }
@@ -86,7 +86,7 @@ START_TEST(fields_that_are_wrong_are_refused)
         else if (i == 3)
             send->attributes_size = 2; /* whose? */
         else
-            send->publish.fields.delay_secs = LIMIT_LATER_SECS + 1;
+            send->publish.fields.delay_secs = LIMIT_SCHEDULE_SECS + 1;
         send->has_delay = true;
         struct call *reply = ask(&w, call);
         ck_assert_uint_eq(reply->results[0].code, FAILURE_INTERNAL);

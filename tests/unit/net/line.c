@@ -74,7 +74,7 @@ give(struct stream *s, struct parcel *parcel)
     struct bytes *out = output_begin_delivery(&s->out);
     if (parcel->kind == PARCEL_DELIVERY) {
         const struct delivery *d = CONTAINER_OF(parcel, const struct delivery, parcel);
-        bytes_printf(out, "%u %.*s\n", client, (int)d->body_size, d->body->data);
+        bytes_printf(out, "%u %.*s\n", client, (int)d->fields.body_size, d->body->data);
         output_end_delivery(&s->out, l->logins[client], d->charge_bytes);
     } else if (parcel->kind == PARCEL_LOGIN) {
         const struct request *r = CONTAINER_OF(parcel, const struct request, parcel);

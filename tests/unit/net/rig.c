@@ -358,8 +358,8 @@ send_body(struct rig *r, uint64_t conn, struct blob *body, bool is_copy)
     d->parcel.conn = conn;
     d->has_id = !is_copy;
     d->body = blob_get(body);
-    d->body_size = body->size;
-    d->type = 1;
+    d->fields.body_size = body->size;
+    d->fields.type = 1;
     d->charge_bytes = body->size + 128;
     net_send(r->net, &d->parcel);
 }

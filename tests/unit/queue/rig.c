@@ -194,12 +194,14 @@ struct session *
 rig_session(struct rig *rig, struct queue *q, uint32_t capacity)
 {
     struct record record = {.type = RECORD_SESSION_OPEN, .queue = q->number};
+    bool is_link = rig->a->level >= HF_LEVEL_LINKS && q->next_session % 4 == 0;
+    if (is_link)
+        record.type = RECORD_LINK_OPEN;
     record.session.session = q->next_session;
     record.session.id = rig_id(rig);
     record.session.capacity = capacity;
     rig_log(rig, &record);
-    return session_open(rig->a, q, record.session.session, &record.session.id,
-                        capacity);
+    return session_open(rig->a, q, &record.session, is_link);
 }
 
 struct returning
@@ -348,6 +350,10 @@ rig_sample(enum record_type type)
         record.lease.id = uuid7_make(1796000000123u, 5, 77);
         record.lease.lease = 3;
         record.lease.until_ms = 1796000030123u;
+    } else if (type == RECORD_LINK_OPEN) {
+        record.session.capacity = 10;
+    } else if (type == RECORD_REASON) {
+        record.reason.text = slice_from_text("?"); /* any less is none */
     } else if (type == RECORD_DEDUPS_FORGET) {
         record.count = 12;
     } else if (type == RECORD_RUN_SET) {

@@ -187,7 +187,7 @@ act_return(struct rig *rig, struct queue *q)
     if (m == NULL && node != NULL && rig_random(rig, 2) == 0)
         m = CONTAINER_OF(node, struct message, in_leased);
     if (m != NULL) {
-        how.is_unseen = rig_random(rig, 3) == 0;
+        how.is_unseen = m->place == PLACE_HELD && rig_random(rig, 3) == 0;
         how.ready_ms = rig_random(rig, 2) * (rig->now_ms + rig_random(rig, 1000));
         how.kind = TRAIL_RELEASED;
         record.type = RECORD_RETURN;
@@ -244,8 +244,21 @@ act_forget(struct rig *rig, struct queue *q)
 }
 
 static void
+act_reason(struct rig *rig, struct queue *q)
+{
+    const struct message *m = pick_message(rig, &q->dead);
+    struct record record = {.type = RECORD_REASON, .queue = q->number};
+    if (m == NULL || m->trail == NULL || rig->a->level < HF_LEVEL_LINKS)
+        return;
+    record.reason =
+        (struct record_reason){m->id, slice_of("no stock", 1 + rig_random(rig, 8))};
+    rig_do(rig, &record);
+}
+
+static void
 act_pull(struct rig *rig, struct queue *q)
 {
+    act_reason(rig, q);
     uint64_t choice = rig_random(rig, 40);
     if (choice == 0)
         act_fate(rig, q);

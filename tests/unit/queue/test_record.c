@@ -273,10 +273,10 @@ START_TEST(values_out_of_range_are_refused)
 {
     ck_assert_int_eq(read_publish_with(40, 2), ST_NOTFOUND); /* type binary: fine */
     ck_assert_int_eq(read_publish_with(40, 0), ST_CORRUPT);  /* type */
-    ck_assert_int_eq(read_publish_with(40, 3), ST_CORRUPT);
-    ck_assert_int_eq(read_publish_with(41, 0), ST_NOTFOUND);   /* passed on: fine */
-    ck_assert_int_eq(read_publish_with(41, 3), ST_CORRUPT);    /* durability */
-    ck_assert_int_eq(read_publish_with(38, 16), ST_CORRUPT);   /* delay over a week */
+    ck_assert_int_eq(read_publish_with(40, 4), ST_CORRUPT);
+    ck_assert_int_eq(read_publish_with(41, 0), ST_NOTFOUND);  /* passed on: fine */
+    ck_assert_int_eq(read_publish_with(41, 3), ST_CORRUPT);   /* durability */
+    ck_assert_int_eq(read_publish_with(39, 255), ST_CORRUPT); /* delay over a century */
     ck_assert_int_eq(read_publish_with(27, 0x40), ST_CORRUPT); /* order over 2^62 */
     ck_assert_int_eq(read_publish_with(34, 1), ST_CORRUPT);    /* time over 2^48 */
     ck_assert_int_eq(read_publish_with(43, 1), ST_CORRUPT);    /* zero */

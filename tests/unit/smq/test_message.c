@@ -75,11 +75,11 @@ give(struct call *call, const char *json)
     *call->messages = (struct call_message){
         .handle = {id, 7},
         .body = blob_copy(slice_from_text(json)),
-        .body_size = (uint32_t)strlen(json),
-        .type = 1,
-        .priority = 8,
+        .fields.body_size = (uint32_t)strlen(json),
+        .fields.type = 1,
+        .fields.priority = 8,
         .deliveries = 2,
-        .received_ms = 1000000000001,
+        .fields.received_ms = 1000000000001,
         .until_ms = 1000000000003,
     };
 }

@@ -183,14 +183,15 @@ give(struct core *core, struct core_queue *q, struct core_message *m, struct cal
     *out = (struct call_message){
         .handle = m->handle,
         .body = blob_get(p->body),
-        .body_size = p->body->size - m->send.attributes_size - p->fields.key_size,
-        .attributes_size = m->send.attributes_size,
-        .attributes_kind = m->send.attributes_kind,
-        .key_size = p->fields.key_size,
-        .type = p->fields.type,
+        .fields.body_size =
+            p->body->size - m->send.attributes_size - p->fields.key_size,
+        .fields.attributes_size = m->send.attributes_size,
+        .fields.attributes_kind = m->send.attributes_kind,
+        .fields.key_size = p->fields.key_size,
+        .fields.type = p->fields.type,
         .deliveries = m->deliveries,
         .sequence = m->sequence,
-        .received_ms = m->received_ms,
+        .fields.received_ms = m->received_ms,
         .first_ms = m->first_ms,
         .until_ms = m->ready_ms,
     };

@@ -22,10 +22,10 @@ deliver(const char *id, const char *body, const char *key, uint8_t type, uint64_
     struct delivery d = {
         .has_id = id != NULL,
         .body = blob_copy(slice_of(both.data, both.size)),
-        .body_size = (uint32_t)strlen(body),
-        .key_size = (uint8_t)strlen(key),
-        .type = type,
-        .received_ms = ms,
+        .fields.body_size = (uint32_t)strlen(body),
+        .fields.key_size = (uint8_t)strlen(key),
+        .fields.type = type,
+        .fields.received_ms = ms,
     };
     if (id != NULL)
         d.id = id_of(id);
@@ -33,8 +33,8 @@ deliver(const char *id, const char *body, const char *key, uint8_t type, uint64_
     delivery_format(&d, &out);
     struct message_view view = {.id = d.id,
                                 .fields = {.received_ms = ms,
-                                           .body_size = d.body_size,
-                                           .key_size = d.key_size,
+                                           .body_size = d.fields.body_size,
+                                           .key_size = d.fields.key_size,
                                            .type = type}};
     if (id != NULL)
         ck_assert_uint_eq(message_frame_size(&view), out.size);

@@ -149,8 +149,8 @@ converse(void)
     struct delivery *d = mem_calloc(1, sizeof(*d));
     *d = (struct delivery){.parcel = {.kind = PARCEL_DELIVERY, .conn = 5},
                            .body = blob_copy(slice_from_text("hello")),
-                           .body_size = 5,
-                           .type = 1};
+                           .fields.body_size = 5,
+                           .fields.type = 1};
     struct request *r;
     bytes_put_text(&in, UPGRADE);
     put_frame(LOGIN);

@@ -142,7 +142,7 @@ START_TEST(the_longest_list_fits)
     for (size_t i = 0; i < LIMIT_LIST_COUNT; i++)
         memset(&r->reply.rows[i], 0xff, sizeof(*r->reply.rows));
     for (size_t i = 0; i < LIMIT_LIST_COUNT; i++) {
-        r->reply.rows[i].body = NULL;
+        r->reply.rows[i].body = r->reply.rows[i].dead_text = NULL;
         r->reply.rows[i].dead_reason = "attempts";
     }
     r->reply.is_detailed = true;

@@ -9,15 +9,15 @@ START_TEST(acks_and_nacks_have_an_id)
 {
     struct request *r = parse_text(ROLE, TYPE, "{" ID ",\"ack\":1,\"context\":1}");
     ck_assert_int_eq(r->parcel.kind, PARCEL_SETTLE);
-    ck_assert(r->code == 0 && r->settle.has_id && r->settle.is_ack);
+    ck_assert(r->code == 0 && r->settle.has_id && r->settle.outcome == OUTCOME_ACK);
     ck_assert_uint_eq(r->settle.id.b[15], 0x3f);
     ck_assert_slice_eq(slice_of(r->context, r->context_size), LITERAL("1"));
     parse_free(r);
     r = parse_text(ROLE, TYPE, "{\"ack\":0," ID "}");
-    ck_assert(r->code == 0 && r->settle.has_id && !r->settle.is_ack);
+    ck_assert(r->code == 0 && r->settle.has_id && r->settle.outcome == OUTCOME_REJECT);
     parse_free(r);
     r = parse_text(ROLE, TYPE, "{" ID ",\"ack\":1.0}");
-    ck_assert(r->code == 0 && r->settle.is_ack);
+    ck_assert(r->code == 0 && r->settle.outcome == OUTCOME_ACK);
     parse_free(r);
 }
 END_TEST

@@ -1,0 +1,105 @@
+/* Links: their beginning, their credit and their end. dispatch.c gives them messages. */
+#include "broker/link.h"
+
+#include "broker/client.h"
+#include "broker/dispatch.h"
+#include "broker/effects.h"
+#include "broker/inside.h"
+#include "broker/lease.h"
+#include "broker/session.h"
+#include "queue/level.h"
+
+#include <string.h>
+
+/* Of queues that come into being by being used, unless the node's own values say more. */
+#define AUTO_DELIVERIES  5
+#define AUTO_UNUSED_SECS 86400
+
+/* 0, or why there is no such queue. */
+static unsigned
+create(struct broker *b, struct slice name)
+{
+    struct queue_spec spec = {.name = name, .tier = TIER_STANDARD};
+    uint64_t batch;
+    if (b->state->queue_count >= LIMIT_AUTO_QUEUES)
+        return FAILURE_QUEUES;
+    if (b->is_memory_short)
+        return FAILURE_NO_MEMORY;
+    memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
+    spec.settings[SETTING_ON_REJECT] = FATE_DISCARDED;
+    if (spec.settings[SETTING_MAX_DELIVERIES] == 0)
+        spec.settings[SETTING_MAX_DELIVERIES] = AUTO_DELIVERIES;
+    if (spec.settings[SETTING_DELETE_UNUSED_SECS] == 0)
+        spec.settings[SETTING_DELETE_UNUSED_SECS] = AUTO_UNUSED_SECS;
+    enum status status = broker_create_queue(b, &spec, &batch);
+    if (status == ST_OK)
+        return 0;
+    return status == ST_FULL ? FAILURE_NO_ROOM : FAILURE_NAME;
+}
+
+/* 0, or why the link is refused. */
+static unsigned
+find_part(struct broker *b, const struct link_fields *link, struct part **ret_part)
+{
+    struct slice name = slice_of(link->name, link->name_size);
+    if (b->state->level < HF_LEVEL_LINKS)
+        return FAILURE_LEVEL;
+    if (state_queue_by_name(b->state, name) == NULL) {
+        unsigned code = link->may_create ? create(b, name) : FAILURE_NO_QUEUE;
+        if (code != 0)
+            return code;
+    }
+    const struct queue *q = state_queue_by_name(b->state, name);
+    if (part_of(q)->tasks >= q->settings[SETTING_MAX_TASKS])
+        return FAILURE_TASKS;
+    /* A connection has thousands of links, and they may name any queue. */
+    if (b->clients.count >= b->messages_most / LIMIT_LINK_SHARE_BYTES)
+        return FAILURE_NO_MEMORY;
+    *ret_part = part_of(q);
+    return 0;
+}
+
+void
+link_attach(struct broker *b, struct request *login)
+{
+    struct part *part = NULL;
+    unsigned code = find_part(b, &login->login->link, &part);
+    if (code != 0) {
+        reply_refuse(b, NULL, login, code, batch_read_tag(b));
+        return;
+    }
+    struct client *c = client_new(b, part, login);
+    if (c->role == ROLE_SUBSCRIBER) {
+        session_begin(b, c, (uint32_t)session_most_capacity(part->queue));
+        c->seat->is_taking = login->login->link.is_taking;
+        c->seat->turn = ++part->turns;
+    }
+    login->reply.number = part->queue->settings[SETTING_MAX_MESSAGE_BYTES];
+    reply_ok(b, c, login, REPLY_STATUS, batch_read_tag(b));
+}
+
+/* Credit is in no record: it ends with the term, as the link does. */
+void
+link_credit(struct broker *b, struct client *c, struct request *r)
+{
+    struct seat *seat = c->seat;
+    seat->credit = r->credit;
+    if (list_is_linked(&seat->in_draining))
+        list_remove(&seat->in_draining);
+    if (seat->credit.drain != 0)
+        list_push_back(&c->part->draining, &seat->in_draining);
+    reply_ok(b, c, r, REPLY_STATUS, TAG_NONE);
+    seat_update(b, seat);
+    dispatch(b, c->part);
+}
+
+void
+link_detach(struct broker *b, struct client *c)
+{
+    LIST_FOREACH_SAFE (node, &c->seat->session->held) {
+        struct message *m = CONTAINER_OF(node, struct message, in_held);
+        if (m->sent_mark > c->frames_sent)
+            return_to_place(b, m);
+    }
+    session_logout(b, c);
+}

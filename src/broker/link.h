@@ -1,0 +1,25 @@
+/* Links: clients that name their queue, many of them on one connection (AMQP).
+ *
+ * A link that publishes is a publisher like any other. One that consumes has a session,
+ * with these differences:
+ *
+ *   - It is given messages while it has credit, and settling gives it none back.
+ *   - Links take turns, behind the sessions that have room.
+ *   - It is never resumed. When it detaches, its connection ends or the leader changes,
+ *     all that it holds goes back at once.
+ *   - One that is taking holds nothing: a message is gone before it leaves. */
+#ifndef HF_BROKER_LINK_H
+#define HF_BROKER_LINK_H
+
+#include "parcel/parcel.h"
+
+struct broker;
+struct client;
+
+/* Each takes the request and answers it. */
+void link_attach(struct broker *b, struct request *login);
+void link_credit(struct broker *b, struct client *c, struct request *r);
+/* A consumer has ended, and c->frames_sent is final. The caller dispatches. */
+void link_detach(struct broker *b, struct client *c);
+
+#endif
