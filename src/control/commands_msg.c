@@ -76,6 +76,11 @@ put_story(struct command *command,
         json_put_u64(&w, "lease_until_ms", story->lease_until_ms);
         bytes_printf(&command->text, "\n%-24s  the lease will end", time);
     }
+    if (story->text_size > 0) {
+        json_put_text(&w, "text", slice_of(story->text, story->text_size));
+        bytes_printf(&command->text, "\nlast reason given: %.*s", (int)story->text_size,
+                     (const char *)story->text);
+    }
     json_object_end(&w);
 }
 

@@ -6,6 +6,7 @@
 #include "parcel/parcel.h"
 
 #include "base/mem.h"
+#include "base/text.h"
 #include "parcel/call.h"
 
 #include <assert.h>
@@ -60,6 +61,26 @@ publish_set_parts(struct publish_fields *publish, const struct publish_parts *pa
     publish->fields.attributes_size = (uint32_t)parts->attributes.size;
     publish->dedup_size = (uint8_t)parts->dedup.size;
     return true;
+}
+
+struct blob *
+reason_new(struct slice text)
+{
+    size_t size = text.size < LIMIT_REASON_BYTES ? text.size : LIMIT_REASON_BYTES;
+    while (size > 0 && size < text.size && (text.data[size] & 0xc0) == 0x80)
+        size--; /* not within a character */
+    bool is_text = size > 0 && utf8_is_valid(slice_of(text.data, size));
+    struct blob *reason = is_text ? blob_try_new(size) : NULL;
+    if (reason == NULL)
+        return NULL;
+    uint8_t *line = memcpy(reason->data, text.data, size);
+    for (size_t i = 0; i < size; i++) {
+        if (line[i] == 0xc2 && line[i + 1] < 0xa0) /* U+0080 to U+009F */
+            line[i] = line[i + 1] = ' ';
+        else if (line[i] < ' ' || line[i] == 0x7f)
+            line[i] = ' ';
+    }
+    return reason;
 }
 
 static void

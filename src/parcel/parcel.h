@@ -126,8 +126,12 @@ struct settle_fields {
     bool has_retry; /* RELEASE: else the queue's retry delay counts */
     enum outcome outcome;
     uint32_t retry_ms;
-    struct blob *reason; /* 1 to LIMIT_REASON_BYTES of UTF-8; or NULL */
+    struct blob *reason; /* of reason_new(), or NULL */
 };
+
+/* A client's words as one line that is safe on a terminal: cut to LIMIT_REASON_BYTES,
+ * with blanks for control characters. NULL: empty, no UTF-8, or no memory. */
+struct blob *reason_new(struct slice text) MUST_USE;
 
 /* How many messages a link may be given. */
 struct credit_fields {

@@ -1,6 +1,6 @@
 /* HTTP: reading the head of the one request that we take.
  *
- * Not a web server: no other method, path, version, body or connection reuse. The
+ * Not a web server: no other method, version, query, body or connection reuse. The
  * grammar is head.c's; names of queues are http_host.c's.
  *
  * What cannot be HTTP is refused as soon as it is seen; what is HTTP but not ours only
@@ -22,6 +22,7 @@
 
 /* What the headers said so far. */
 struct head {
+    struct slice path;
     struct slice host;
     struct slice key;
     struct slice origin;
@@ -82,11 +83,24 @@ read_header(struct head *h, struct slice line)
     return head_split_line(line, &name, &value) && use_header(h, name, value);
 }
 
+static bool
+read_request_line(struct slice line, struct slice *ret_path)
+{
+    static const char begin[] = "GET /", end[] = " HTTP/1.1";
+    size_t around = strlen(begin) + strlen(end);
+    if (line.size < around || !slice_begins_with(line, begin) ||
+        memcmp(slice_end(line) - strlen(end), end, strlen(end)) != 0)
+        return false;
+    *ret_path = slice_of(line.data + strlen(begin), line.size - around);
+    return memchr(ret_path->data, ' ', ret_path->size) == NULL &&
+           memchr(ret_path->data, '?', ret_path->size) == NULL;
+}
+
 /* head: from the request line to the CR LF of the last header. */
 static bool
 read_head(struct slice head, struct head *h)
 {
-    if (!slice_equal(head_next_line(&head), slice_from_text("GET / HTTP/1.1")))
+    if (!read_request_line(head_next_line(&head), &h->path))
         return false;
     for (unsigned count = 0; head.size > 0; count++)
         if (count == LIMIT_HTTP_HEADERS || !read_header(h, head_next_line(&head)))
@@ -111,6 +125,7 @@ http_parse(struct slice data, struct http_upgrade *ret_upgrade, size_t *ret_used
         return HTTP_REFUSE;
     *ret_upgrade = (struct http_upgrade){
         .host = h.host,
+        .path = h.path,
         .key = h.key,
         .origin = h.origin,
         .has_deflate = h.deflate.is_taken,

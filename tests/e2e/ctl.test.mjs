@@ -413,7 +413,7 @@ test("a failure says what it was about and what helps", () => {
   const there = (url, ca = cluster.info.ca) => error("stats", "live", "--url", url, "--ca", ca, "--login-file", logins);
   assert.match(there(cluster.info.url, join(cluster.dir, "cluster-ca.pem")), /cluster-ca\.pem has not signed the server's certificate: that was 'Holdfast CA ca'/);
   assert.match(there(`wss://${clusterPort}/`), /the cluster port of a node.*client-listen/);
-  assert.match(there(`${cluster.info.url}demo`), /demo: it has a path, but a queue is named by the host/);
+  assert.match(there(`${cluster.info.url}queues/demo`), /demo: its path is not the name of a queue/);
   assert.match(there("wss://127.0.0.1:1/,wss://127.0.0.1:2/"), /^127\.0\.0\.1:1, 127\.0\.0\.1:2: Connection refused$/);
   assert.match(error("stats", "live", "--context", "nowhere"), /there is no context 'nowhere'/);
   assert.match(error("stats", "live", ...wss(), "--login-file", cluster.info.ca), /ca\.pem: there is no login in it/);

@@ -44,7 +44,8 @@ for (const [how, back] of [["kill", "start"], ["pause", "resume"]])
     assert.equal(await sub.ended, 0, sub.errors);
     await cluster.command(back, String(leader));
     assert.equal(new Set(pub.lines).size, LINES, "an id for each line");
-    assert.equal(new Set(got("id")).size, sub.lines.length, "each message once"); // a line may be there twice, as two messages
+    assert.equal(new Set(got("id")).size, sub.lines.length, "each message once");
+    assert.equal(sub.lines.length, LINES, "each line is one message");
   });
 
 test("what is given up says why, and which line was not confirmed", { timeout: 60000 }, async () => {

@@ -52,6 +52,7 @@
     X(DURABILITY, NUMBER, durability, "durability", "0|1|2", 0, 2, OWN, "what a confirm stands for (1)") \
     X(DELAY, NUMBER, delay_secs, "delay", "SECS", 0, 172800, OWN, "until it is ready") \
     X(PRIORITY, NUMBER, priority, "priority", "N", 1, 16, OWN, "1 goes first, 16 last (8)") \
+    X(TTL, NUMBER, ttl_secs, "ttl", "SECS", 1, 4294967, OWN, "until it expires") \
     X(KEY, TEXT, key, "key", "KEY", 0, 0, OWN, "the publisher's key") \
     X(BINARY, FLAG, is_binary, "binary", NULL, 0, 0, OWN, "any bytes rather than text") \
     X(COPY, FLAG, is_copy, "copy", NULL, 0, 0, OWN, "the copy queue") \
@@ -79,7 +80,7 @@ enum option_id {
 
 /* What a message is published with. */
 #define MESSAGE_OPTIONS                                                                \
-    (OPT(DURABILITY) | OPT(DELAY) | OPT(PRIORITY) | OPT(KEY) | OPT(BINARY))
+    (OPT(DURABILITY) | OPT(DELAY) | OPT(PRIORITY) | OPT(TTL) | OPT(KEY) | OPT(BINARY))
 
 enum option_type {
     OPTION_TYPE_FLAG,

@@ -68,6 +68,7 @@ grid_fini(struct grid *g)
 {
     bytes_fini(&g->text);
     bytes_fini(&g->sizes);
+    bytes_fini(&g->remarks);
 }
 
 void
@@ -90,6 +91,13 @@ grid_put_u64(struct grid *g, uint64_t v)
     char text[24];
     (void)snprintf(text, sizeof text, "%llu", (unsigned long long)v);
     grid_put_text(g, text);
+}
+
+void
+grid_put_remark(struct grid *g, struct slice text)
+{
+    bytes_put_u64(&g->remarks, g->cells);
+    bytes_put_block(&g->remarks, text);
 }
 
 static size_t
@@ -183,6 +191,8 @@ grid_write(const struct grid *g, size_t width, struct bytes *out)
     size_t widths[GRID_COLUMNS_MAX];
     struct bytes line = {0};
     size_t at = 0;
+    struct reader remarks = reader_of(slice_of(g->remarks.data, g->remarks.size));
+    uint64_t remark_at = read_u64(&remarks);
     measure(g, widths);
     if (width > 0)
         shrink(g, widths, width);
@@ -201,6 +211,13 @@ grid_write(const struct grid *g, size_t width, struct bytes *out)
             put_cut(out, slice_of(line.data, line.size), width);
         else
             bytes_put_slice(out, slice_of(line.data, line.size));
+        if (remark_at == i + 1) {
+            bytes_put_u8(out, '\n');
+            put_blanks(out, GAP);
+            put_cut(out, read_block(&remarks, SIZE_MAX),
+                    width > GAP ? width - GAP : SIZE_MAX);
+            remark_at = read_u64(&remarks);
+        }
         if (i + 1 < g->cells)
             bytes_put_u8(out, '\n');
         bytes_clear(&line);

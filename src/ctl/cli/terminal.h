@@ -22,6 +22,7 @@ struct grid {
     struct bytes text;   /* all cells, one after the other */
     struct bytes sizes;  /* u32 of each cell */
     size_t cells;
+    struct bytes remarks; /* each: u64 cells ahead of it, and a block of text */
 };
 
 void grid_init(struct grid *g, size_t columns, uint32_t right_mask);
@@ -29,6 +30,8 @@ void grid_fini(struct grid *g);
 void grid_put(struct grid *g, struct slice text); /* valid UTF-8; cells go on by row */
 void grid_put_text(struct grid *g, const char *text);
 void grid_put_u64(struct grid *g, uint64_t v);
+/* A line of its own below the row that is just complete. */
+void grid_put_remark(struct grid *g, struct slice text);
 /* Appends the table. width 0: whole, else each line has at most width columns: the
  * widest columns that are text are cut, with an ellipsis, and in the end the line is.
  * Control characters are shown as '?'. */

@@ -153,6 +153,7 @@ begin_attempt(struct race *r, struct attempt *a, uint64_t now)
         .address = (const struct sockaddr *)&a->address,
         .address_size = a->address_size,
         .host = host,
+        .queue = a->url.queue,
         .ca = r->options->ca,
         .tls = r->tls,
     };

@@ -53,8 +53,10 @@ dial_parse(struct slice url, struct dial_address *ret_address)
         return "it has no host";
     if (memchr(host, '@', (size_t)(end - host)) != NULL)
         return "a login does not belong there: --login-file has it";
-    if (strcmp(end, "") != 0 && strcmp(end, "/") != 0)
-        return "it has a path, but a queue is named by the host, not by a path";
+    const char *queue = end + (*end == '/');
+    if (strpbrk(queue, "/?#\r\n") != NULL || strlen(queue) > LIMIT_QUEUE_NAME_BYTES)
+        return "its path is not the name of a queue";
+    memcpy(ret_address->queue, queue, strlen(queue) + 1);
     memcpy(ret_address->host, host, size);
     ret_address->host[size] = '\0';
     return parse_port(port, end, ret_address->port, sizeof ret_address->port);

@@ -3,6 +3,7 @@
 #define HF_CTL_CLIENT_DIAL_H
 
 #include "base/bytes.h"
+#include "base/limits.h"
 
 #include <sys/socket.h>
 
@@ -11,9 +12,10 @@
 struct dial_address {
     char host[256]; /* without the brackets of an IPv6 address */
     char port[8];
+    char queue[LIMIT_QUEUE_NAME_BYTES + 1]; /* empty: the host names it */
 };
 
-/* wss://HOST[:PORT][/]. NULL: it is one; else what is wrong with it, for people. */
+/* wss://HOST[:PORT][/[QUEUE]]. NULL: it is one; else what is wrong with it, for people. */
 const char *dial_parse(struct slice url, struct dial_address *ret_address) MUST_USE;
 /* The next URL of a list with commas or spaces between; *at is moved past it. False:
  * there is none. */

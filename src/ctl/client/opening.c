@@ -90,10 +90,10 @@ begin_tls(struct opening *o)
     (void)RAND_bytes(nonce, sizeof nonce);
     base64_encode(slice_of(nonce, sizeof nonce), key);
     bytes_printf(&o->out,
-                 "GET / HTTP/1.1\r\nHost: %s\r\nUpgrade: websocket\r\n"
+                 "GET /%s HTTP/1.1\r\nHost: %s\r\nUpgrade: websocket\r\n"
                  "Connection: Upgrade\r\nSec-WebSocket-Key: %s\r\n"
                  "Sec-WebSocket-Version: 13\r\n\r\n",
-                 o->target.host, (const char *)key);
+                 o->target.queue, o->target.host, (const char *)key);
     o->stage = OPENING_TLS;
     return ST_OK;
 }

@@ -24,6 +24,7 @@ struct opening_target {
     const struct sockaddr *address;
     socklen_t address_size;
     const char *host;       /* in the certificate and in the Host header */
+    const char *queue;      /* the path, without its slash */
     const char *ca;         /* of trust; NULL: the system's */
     struct ssl_ctx_st *tls; /* trust_new() */
 };

@@ -39,12 +39,13 @@ static const struct columns MESSAGES = {
 /* Those that a leader of an older version does not send are empty. */
 static const struct columns DEAD_LETTERS = {
     "messages",
-    8,
-    1u << 0 | 1u << 6,
+    9,
+    1u << 0 | 1u << 6 | 1u << 8,
     1u << 5 | 1u << 7,
     1u << 2,
-    {"id", "len", "delay", "durability", "type", "recdat", "reason", "dead_since"},
-    {"id", "bytes", NULL, NULL, "type", NULL, "reason", "dead since (UTC)"}};
+    {"id", "len", "delay", "durability", "type", "recdat", "reason", "dead_since",
+     "text"},
+    {"id", "bytes", NULL, NULL, "type", NULL, "reason", "dead since (UTC)", NULL}};
 static const struct columns COUNTERS = {
     "records",
     10,
@@ -130,7 +131,7 @@ put_cell(struct listing *l, size_t column, struct slice cell)
     grid_put(&l->grid, cell);
 }
 
-/* One line; cells that are missing are empty. */
+/* One line; cells that are missing are empty, and the last one may have commas. */
 static void
 listing_put(struct listing *l, struct slice line)
 {
@@ -138,7 +139,8 @@ listing_put(struct listing *l, struct slice line)
     const uint8_t *end = slice_end(line);
     json_object_begin(&l->w, NULL);
     for (size_t i = 0; i < l->columns->count; i++) {
-        const uint8_t *comma = at < end ? memchr(at, ',', (size_t)(end - at)) : NULL;
+        bool is_last = at == end || i + 1 == l->columns->count;
+        const uint8_t *comma = is_last ? NULL : memchr(at, ',', (size_t)(end - at));
         const uint8_t *stop = comma != NULL ? comma : end;
         struct slice cell = slice_of(at, (size_t)(stop - at));
         bool is_number = cell.size > 0 && json_number_size(cell) == cell.size &&
@@ -149,6 +151,8 @@ listing_put(struct listing *l, struct slice line)
             json_put_text(&l->w, l->columns->names[i], cell);
         if (l->columns->heads[i] != NULL)
             put_cell(l, i, cell);
+        if (l->columns == &DEAD_LETTERS && is_last && cell.size > 0)
+            grid_put_remark(&l->grid, cell);
         at = comma != NULL ? comma + 1 : end;
     }
     json_object_end(&l->w);

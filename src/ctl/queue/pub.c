@@ -1,20 +1,24 @@
 /* pub: one message, or a line each of standard input, by hand or from a script. What
- * had no reply when a connection broke is published again: a message is there once or
- * more, never not at all. */
+ * had no reply when a connection broke is published again, under the same dedupid, so
+ * that it is there once. */
 #include "base/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 #include "ctl/queue/commands.h"
 #include "ctl/queue/reconnect.h"
+#include "parcel/failure.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 
 struct pub {
     const struct options *o;
     struct wsclient *client; /* NULL: it broke */
     uint64_t count;          /* confirmed ones */
+    bool has_dedup;
+    unsigned long long run[2]; /* random: with the count it is a message's dedupid */
 };
 
 /* Those numbers that were given, each under the name of its option. */
@@ -92,14 +96,13 @@ ask(struct pub *p, struct slice request, struct slice *ret_reply, uint16_t *ret_
     return ST_CLOSED;
 }
 
-/* Until it is confirmed or refused, or --reconnect is over. */
+/* Until it is answered, or --reconnect is over. */
 static enum ctl_exit
-publish(struct pub *p, struct slice request)
+publish(struct pub *p, struct slice request, struct slice *ret_reply)
 {
     struct reconnect back = {.o = NULL}; /* until it breaks */
-    struct slice reply;
     uint16_t close_code = 0;
-    while (ask(p, request, &reply, &close_code) != ST_OK) { /* bound: --reconnect */
+    while (ask(p, request, ret_reply, &close_code) != ST_OK) { /* bound: --reconnect */
         const char *why =
             close_code == 0 ? "no answer in time" : exit_close_text(close_code);
         bool goes_on = true;
@@ -116,7 +119,25 @@ publish(struct pub *p, struct slice request)
         ctl_note(p->o, "whether the last message was published is not known");
         return back.code;
     }
-    return take_reply(p, reply);
+    return CTL_DONE;
+}
+
+/* Ends the use of dedupids when the cluster's level has none. */
+static enum ctl_exit
+publish_once(struct pub *p, struct slice request, struct slice *ret_reply)
+{
+    struct bytes text = {0};
+    struct json_object parsed;
+    bytes_put(&text, request.data, request.size - 1);
+    bytes_printf(&text, ",\"dedupid\":\"%016llx%016llx\"}", p->run[0],
+                 p->run[1] + p->count);
+    enum ctl_exit code = publish(p, slice_of(text.data, text.size), ret_reply);
+    json_object_init(&parsed);
+    if (code == CTL_DONE && answer_parse(*ret_reply, &parsed))
+        p->has_dedup = answer_code(&parsed) != FAILURE_LEVEL;
+    json_object_fini(&parsed);
+    bytes_fini(&text);
+    return code;
 }
 
 static enum ctl_exit
@@ -126,9 +147,14 @@ publish_body(struct pub *p, struct slice body)
     if (!p->o->is_binary && !utf8_is_valid(body))
         return ctl_fail(p->o, CTL_USAGE, "the body is not UTF-8 text: use --binary");
     publish_text(p->o, NULL, body, &text);
-    enum ctl_exit code = publish(p, slice_of(text.data, text.size));
+    struct slice reply = slice_of(NULL, 0);
+    enum ctl_exit code = CTL_DONE;
+    if (p->has_dedup)
+        code = publish_once(p, slice_of(text.data, text.size), &reply);
+    if (!p->has_dedup)
+        code = publish(p, slice_of(text.data, text.size), &reply);
     bytes_fini(&text);
-    return code;
+    return code == CTL_DONE ? take_reply(p, reply) : code;
 }
 
 /* Says where it ended, so that the rest can be published later. */
@@ -157,6 +183,8 @@ ctl_pub(const struct options *o, int argc, char **argv)
     struct pub p = {.o = o};
     struct login_reply reply;
     uint64_t count = o->count == 0 ? 1 : o->count;
+    bool is_durable = (o->given & OPT(DURABILITY)) == 0 || o->durability > 0;
+    p.has_dedup = !o->is_copy && is_durable && getentropy(p.run, sizeof p.run) == 0;
     enum ctl_exit code = login_connect(o, "publisher", "", &reply, &p.client);
     if (code == CTL_DONE && (argc == 0 || strcmp(argv[0], "-") == 0))
         code = publish_lines(&p);

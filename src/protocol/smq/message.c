@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "base/text.h"
+#include "protocol/content/content.h"
 
 #include <string.h>
 
@@ -247,7 +248,9 @@ put_body(struct smq_answer *a, const struct call_message *m)
 {
     struct bytes *out = &a->x->response.body;
     struct bytes *text = &a->tools->text;
-    struct slice json = slice_of(m->body->data, m->fields.body_size);
+    struct content content;
+    content_init(&content, m->body, &m->fields, m->fields.attributes_kind);
+    struct slice json = content.body;
     uint8_t md5[MD5_BYTES];
     bytes_clear(text);
     bool is_text = json_unescape(json, text) == ST_OK;
@@ -267,8 +270,9 @@ put_body(struct smq_answer *a, const struct call_message *m)
     hash_md5(&a->tools->hasher, body, md5);
     put_md5(md5, out);
     xml_put_element(out, "MessageBody", body);
-    if (!is_text)
+    if (!is_text || content.type == BODY_BINARY)
         xml_put_element(out, "MessageBodyEncoding", slice_of("base64", 6));
+    content_fini(&content);
 }
 
 static void

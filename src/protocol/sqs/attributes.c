@@ -4,19 +4,14 @@
  * that lie there. */
 #include "protocol/sqs/attributes.h"
 
-#include "base/json_walk.h"
 #include "base/text.h"
 #include "protocol/http/xml.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#define NAME_BYTES    256
-#define TYPE_BYTES    256
-#define VALUE_TEXT    1
-#define VALUE_BINARY  2
-#define FROM_JSON     64 /* attributes of another door */
-#define LENGTHS_BYTES 13 /* of an attribute: three sizes and the kind */
+#define NAME_BYTES 256
+#define TYPE_BYTES 256
 
 bool
 is_message_text(struct slice text)
@@ -177,7 +172,7 @@ attributes_put(const struct sqs_attributes *set, struct bytes *out)
         const struct sqs_attribute *a = &set->items[i];
         put_sized(out, a->name);
         put_sized(out, a->type);
-        bytes_put_u8(out, is_binary(a) ? VALUE_BINARY : VALUE_TEXT);
+        bytes_put_u8(out, is_binary(a) ? KEPT_BINARY : KEPT_TEXT);
         if (!is_binary(a)) {
             put_sized(out, a->text);
             continue;
@@ -188,96 +183,17 @@ attributes_put(const struct sqs_attributes *set, struct bytes *out)
 }
 
 void
-kept_put(const struct kept *kept, struct bytes *out)
+attributes_put_converted(const struct content *content, struct bytes *out)
 {
-    bytes_reserve(out, MD5_BYTES + 5 + kept->sender.size + kept->dedup.size +
-                           kept->trace.size + kept->attributes.size);
-    bytes_put(out, kept->body_md5, MD5_BYTES);
-    bytes_put_u8(out, (uint8_t)kept->sender.size);
-    bytes_put_slice(out, kept->sender);
-    bytes_put_u8(out, (uint8_t)kept->dedup.size);
-    bytes_put_slice(out, kept->dedup);
-    bytes_put_u16(out, (uint16_t)kept->trace.size);
-    bytes_put_slice(out, kept->trace);
-    bytes_put_u8(out, kept->count);
-    bytes_put_slice(out, kept->attributes);
-}
-
-enum status
-kept_read(struct slice block, struct kept *ret_kept)
-{
-    struct reader r = reader_of(block);
-    struct kept kept = {.body_md5 = read_slice(&r, MD5_BYTES).data};
-    kept.sender = read_slice(&r, read_u8(&r));
-    kept.dedup = read_slice(&r, read_u8(&r));
-    kept.trace = read_slice(&r, read_u16(&r));
-    kept.count = read_u8(&r);
-    kept.attributes = read_slice(&r, reader_left(&r));
-    if (r.bad)
-        return ST_INVALID;
-    *ret_kept = kept;
-    return ST_OK;
-}
-
-static struct slice
-read_sized(struct reader *r)
-{
-    return read_slice(r, __builtin_bswap32(read_u32(r)));
-}
-
-bool
-kept_next(struct slice *rest, struct kept_attribute *ret)
-{
-    struct reader r = reader_of(*rest);
-    struct kept_attribute a = {.name = read_sized(&r)};
-    a.type = read_sized(&r);
-    a.is_binary = read_u8(&r) == VALUE_BINARY;
-    a.value = read_sized(&r);
-    if (r.bad)
-        return false;
-    a.whole = slice_of(rest->data, rest->size - reader_left(&r));
-    *rest = slice_of(r.at, reader_left(&r));
-    *ret = a;
-    return true;
-}
-
-/* Into room, which has it and does not move. */
-static struct slice
-unescape(struct slice raw, struct bytes *room)
-{
-    size_t begin = room->size;
-    json_unescape_loosely(raw, room);
-    return slice_of(room->data + begin, room->size - begin);
-}
-
-void
-kept_from_json(struct slice object, struct bytes *room, struct kept *ret_kept)
-{
-    struct sqs_attribute items[FROM_JSON];
-    struct json_walk walk;
-    struct json_item item;
-    size_t count = 0;
-    bytes_clear(room);
-    bytes_reserve(room,
-                  2 * object.size + FROM_JSON * (LENGTHS_BYTES + sizeof("String")));
-    json_walk_begin(&walk, object);
-    bool is_object = json_walk_next(&walk, &item) && item.type == JSON_OBJECT;
-    while (is_object && count < FROM_JSON && json_walk_next(&walk, &item)) {
-        if (item.type == JSON_OBJECT || item.type == JSON_ARRAY)
-            json_walk_skip(&walk);
-        else if (item.type == JSON_STRING && item.key.size > 0)
-            items[count++] = (struct sqs_attribute){.name = unescape(item.key, room),
-                                                    .text = unescape(item.raw, room)};
+    for (size_t i = 0; i < content->attribute_count; i++) {
+        const struct attribute *a = &content->attributes[i];
+        bool is_text = a->type != ATTRIBUTE_BINARY && xml_can_carry(a->value);
+        const char *type = a->type == ATTRIBUTE_NUMBER ? "Number" : "String";
+        if (!xml_can_carry(a->name))
+            continue;
+        put_sized(out, a->name);
+        put_sized(out, slice_from_text(is_text ? type : "Binary"));
+        bytes_put_u8(out, is_text ? KEPT_TEXT : KEPT_BINARY);
+        put_sized(out, a->value);
     }
-    sort_by_name(items, count);
-    size_t begin = room->size;
-    for (size_t i = 0; i < count; i++) {
-        put_sized(room, items[i].name);
-        put_sized(room, slice_from_text("String"));
-        bytes_put_u8(room, VALUE_TEXT);
-        put_sized(room, items[i].text);
-    }
-    *ret_kept =
-        (struct kept){.count = (uint8_t)count,
-                      .attributes = slice_of(room->data + begin, room->size - begin)};
 }

@@ -1,38 +1,11 @@
-/* Attributes: what this door keeps with a message, and gives back as it came.
- *
- * One block behind the message's body and key (ATTRIBUTES_SQS); other doors read it
- * with kept_read() and convert it:
- *
- *   0   16  MD5 of the body as text, so that a reader can tell whether it is whole
- *   16  u8  size of the sender's access key id, and the id
- *       u8  size of MessageDeduplicationId (0: none), and the id
- *       u16 size of the AWSTraceHeader (0: none), and the text
- *       u8  number of message attributes
- *       ... the attributes, by name, each as it goes into MD5OfMessageAttributes:
- *           u32 size of the name, name, u32 size of the data type, data type,
- *           1 (text) or 2 (binary), u32 size of the value, value; sizes big-endian */
+/* Attributes: those that clients send, and those of messages from other doors. */
 #ifndef HF_PROTOCOL_SQS_ATTRIBUTES_H
 #define HF_PROTOCOL_SQS_ATTRIBUTES_H
 
+#include "protocol/content/content.h"
+#include "protocol/content/sqs_block.h"
 #include "protocol/http/hash.h"
 #include "protocol/sqs/input.h"
-
-struct kept {
-    const uint8_t *body_md5; /* NULL: not known */
-    struct slice sender;
-    struct slice dedup;
-    struct slice trace;
-    uint8_t count;
-    struct slice attributes;
-};
-
-struct kept_attribute {
-    struct slice name;
-    struct slice type;
-    struct slice value;
-    struct slice whole; /* all of it, as it is hashed */
-    bool is_binary;
-};
 
 /* Names, types and values; puts the attributes in the order of their names. */
 struct sqs_error attributes_check(struct sqs_attributes *set);
@@ -40,16 +13,9 @@ struct sqs_error attributes_check(struct sqs_attributes *set);
 size_t attributes_counted_size(const struct sqs_attributes *set);
 /* Appends checked attributes as they are hashed. */
 void attributes_put(const struct sqs_attributes *set, struct bytes *out);
-
-/* Appends the block; sizes are within those of the parameters. */
-void kept_put(const struct kept *kept, struct bytes *out);
-/* ST_INVALID: this is no such block. Borrowed from it. */
-enum status kept_read(struct slice block, struct kept *ret_kept) MUST_USE;
-/* The next attribute; false at the end, or where it is damaged. */
-bool kept_next(struct slice *rest, struct kept_attribute *ret);
-/* An object of texts, as WebSocket clients send: the same as String attributes, written
- * into room, from which they are borrowed. What does not fit is left out. */
-void kept_from_json(struct slice object, struct bytes *room, struct kept *ret_kept);
+/* The same for those of another door. A text that XML cannot carry is Binary then; one
+ * with such a name is left out. */
+void attributes_put_converted(const struct content *content, struct bytes *out);
 
 /* May it stand in a message? Valid UTF-8, and what XML 1.0 can carry. */
 bool is_message_text(struct slice text);

@@ -11,7 +11,6 @@
 #define WAIT_MOST     20
 #define MESSAGES_MOST 10
 #define AROUND_BYTES  512 /* of a message's answer, beside its body */
-#define TYPE_BINARY   2
 
 /* System attributes, as bits of what is wanted. */
 enum system_attribute {
@@ -151,7 +150,7 @@ put_message_attributes(struct answering *b, struct slice attributes)
 static void
 put_pair(struct answering *b, const char *name, struct slice value)
 {
-    if (value.size > 0)
+    if (value.size > 0 && (!b->out.is_xml || xml_can_carry(value)))
         output_pair(&b->out, "Attribute", name, value);
 }
 
@@ -201,10 +200,9 @@ struct body {
 };
 
 static struct body
-body_of(struct answering *b, const struct call_message *m)
+body_of(struct answering *b, const struct content *content)
 {
-    struct body body = {slice_of(m->body->data, m->fields.body_size),
-                        m->fields.type == TYPE_BINARY};
+    struct body body = {content->body, content->type == BODY_BINARY};
     struct bytes *plain = &b->tools->scratch, *encoded = &b->tools->text;
     struct slice text = body.wire;
     if (!b->out.is_xml || body.is_base64)
@@ -238,18 +236,15 @@ put_body_md5(struct answering *b, const struct kept *kept, const struct body *bo
 }
 
 static struct kept
-kept_of(struct answering *b, const struct call_message *m)
+kept_of(struct answering *b, const struct content *content)
 {
-    struct kept kept = {0};
-    struct slice block =
-        slice_of(m->body->data + m->fields.body_size + m->fields.key_size,
-                 m->fields.attributes_size);
-    if (m->fields.attributes_kind == ATTRIBUTES_JSON)
-        kept_from_json(block, &b->tools->converted, &kept);
-    else if (m->fields.attributes_kind != ATTRIBUTES_SQS ||
-             kept_read(block, &kept) != ST_OK)
-        return (struct kept){0};
-    return kept;
+    struct bytes *converted = &b->tools->converted;
+    struct kept kept;
+    if (kept_read(content->own, &kept) == ST_OK)
+        return kept;
+    bytes_clear(converted);
+    attributes_put_converted(content, converted);
+    return (struct kept){.attributes = slice_of(converted->data, converted->size)};
 }
 
 static void
@@ -257,8 +252,10 @@ put_message(struct answering *b, const struct call_message *m)
 {
     char id[UUID_TEXT_SIZE];
     uint8_t handle[HANDLE_TEXT_BYTES];
-    struct kept kept = kept_of(b, m);
-    struct body body = body_of(b, m);
+    struct content content;
+    content_init(&content, m->body, &m->fields, ATTRIBUTES_SQS);
+    struct kept kept = kept_of(b, &content);
+    struct body body = body_of(b, &content);
     bytes_reserve(b->out.out, body.wire.size + AROUND_BYTES);
     output_item_begin(&b->out, "Message");
     uuid_format(&m->handle.id, id);
@@ -270,6 +267,7 @@ put_message(struct answering *b, const struct call_message *m)
     put_system(b, m, &kept, body.is_base64);
     put_message_attributes(b, kept.attributes);
     output_item_end(&b->out, "Message");
+    content_fini(&content);
 }
 
 struct sqs_error

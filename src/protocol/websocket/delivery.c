@@ -1,20 +1,21 @@
 /* Delivery: the frames that a client gets without asking: messages, notices, pushes.
  *
  * Not the answers to requests (reply.c). A message is written once for each delivery,
- * so its size is computed first, the room made in one step, and everything copied. */
-#include "protocol/websocket/delivery.h"
-
+ * so the room for its usual fields is made in one step, and then they are only copied. */
+#include "base/text.h"
+#include "protocol/content/content.h"
 #include "protocol/websocket/put.h"
 #include "protocol/websocket/reply.h"
 
 #include <assert.h>
 
-#define ID_FIELD   "\"id\":\""
-#define KEY_FIELD  "\"publisherkey\":\""
-#define TYPE_FIELD "\"type\":"
-#define BODY_FIELD ",\"body\":\""
-#define DATE_FIELD "\",\"recdat\":"
-#define NEXT       "\","
+#define ID_FIELD         "\"id\":\""
+#define KEY_FIELD        "\"publisherkey\":\""
+#define TYPE_FIELD       "\"type\":"
+#define BODY_FIELD       ",\"body\":\""
+#define DATE_FIELD       "\",\"recdat\":"
+#define ATTRIBUTES_FIELD ",\"attributes\":"
+#define NEXT             "\","
 
 /* Everything but id, key, body and the digits of the date. */
 #define FIXED_BYTES                                                                    \
@@ -23,84 +24,90 @@
 #define ID_BYTES        (LITERAL_SIZE(ID_FIELD NEXT) + UUID_TEXT_SIZE)
 #define KEY_BYTES(size) ((size) == 0 ? 0 : LITERAL_SIZE(KEY_FIELD NEXT) + (size))
 
-size_t
-message_text_size(const struct message_text *m)
-{
-    return FIXED_BYTES + (m->id == NULL ? 0 : ID_BYTES) + KEY_BYTES(m->key.size) +
-           m->body.size + decimal_size(m->received_secs);
-}
-
-void
-message_put(const struct message_text *m, struct bytes *out)
-{
-    size_t size = message_text_size(m);
-    uint8_t *at = bytes_extend(out, size);
-    uint8_t *end = at + size;
-    at = PUT_LITERAL(at, "{");
-    if (m->id != NULL) {
-        at = PUT_LITERAL(at, ID_FIELD);
-        at = put_id(at, m->id);
-        at = PUT_LITERAL(at, NEXT);
-    }
-    if (m->key.size > 0) {
-        at = PUT_LITERAL(at, KEY_FIELD);
-        at = put_data(at, m->key.data, m->key.size);
-        at = PUT_LITERAL(at, NEXT);
-    }
-    at = PUT_LITERAL(at, TYPE_FIELD);
-    *at++ = (uint8_t)('0' + m->type);
-    at = PUT_LITERAL(at, BODY_FIELD);
-    at = put_data(at, m->body.data, m->body.size);
-    at = PUT_LITERAL(at, DATE_FIELD);
-    at = put_decimal(at, m->received_secs);
-    at = PUT_LITERAL(at, "}");
-    assert(at == end && m->type < 10);
-}
-
-/* With the first body_size bytes of the body. */
 static void
-format(const struct delivery *delivery, size_t body_size, struct bytes *out)
+put_quoted(struct bytes *out, struct slice text, bool is_binary)
 {
-    const uint8_t *body = delivery->body->data;
-    struct message_text m = {
-        .id = delivery->has_id ? &delivery->id : NULL,
-        .key = slice_of(body + delivery->fields.body_size, delivery->fields.key_size),
-        .body = slice_of(body, body_size),
-        .type = delivery->fields.type,
-        .received_secs = delivery->fields.received_ms / 1000,
-    };
-    message_put(&m, out);
+    bytes_put_u8(out, '"');
+    if (is_binary)
+        base64_encode(text, bytes_extend(out, base64_encoded_size(text.size)));
+    else
+        json_escape(out, text);
+    bytes_put_u8(out, '"');
+}
+
+/* What the manual does not have. */
+static void
+put_additions(const struct delivery *d, const struct content *c, struct bytes *out)
+{
+    if (d->deliveries > 1) {
+        bytes_put_text(out, ",\"deliveries\":");
+        bytes_put_decimal(out, d->deliveries);
+    }
+    if (c->own.size == 0 && c->attribute_count == 0)
+        return;
+    bytes_put_text(out, ATTRIBUTES_FIELD);
+    bytes_put_slice(out, c->own);
+    for (size_t i = 0; i < c->attribute_count; i++) {
+        const struct attribute *a = &c->attributes[i];
+        bytes_put_u8(out, i == 0 ? '{' : ',');
+        put_quoted(out, a->name, false);
+        bytes_put_u8(out, ':');
+        put_quoted(out, a->value, a->type == ATTRIBUTE_BINARY);
+    }
+    if (c->attribute_count > 0)
+        bytes_put_u8(out, '}');
+}
+
+size_t
+delivery_format_around(const struct delivery *d, struct body_gap gap, struct bytes *out)
+{
+    struct content c;
+    content_init(&c, d->body, &d->fields, ATTRIBUTES_JSON);
+    uint8_t *at = bytes_extend(out, 1 + (d->has_id ? ID_BYTES : 0));
+    at = PUT_LITERAL(at, "{");
+    if (d->has_id) {
+        at = PUT_LITERAL(at, ID_FIELD);
+        at = put_id(at, &d->id);
+        (void)PUT_LITERAL(at, NEXT);
+    }
+    if (c.key.size > 0) {
+        bytes_put_text(out, KEY_FIELD);
+        json_escape(out, c.key); /* other doors allow more than the manual's letters */
+        bytes_put_text(out, NEXT);
+    }
+    size_t rest = gap.from + gap.size;
+    assert(rest <= c.body.size);
+    bytes_reserve(out, FIXED_BYTES + c.body.size - gap.size + DECIMAL_MAX);
+    at = PUT_LITERAL(out->data + out->size, TYPE_FIELD);
+    *at++ = (uint8_t)('0' + c.type);
+    at = PUT_LITERAL(at, BODY_FIELD);
+    at = put_data(at, c.body.data, gap.from);
+    size_t gap_at = (size_t)(at - out->data);
+    at = put_data(at, c.body.data + rest, c.body.size - rest);
+    at = PUT_LITERAL(at, DATE_FIELD);
+    at = put_decimal(at, d->fields.received_ms / 1000);
+    out->size = (size_t)(at - out->data);
+    put_additions(d, &c, out);
+    bytes_put_u8(out, '}');
+    content_fini(&c);
+    return out->size - gap_at;
 }
 
 void
 delivery_format(const struct delivery *delivery, struct bytes *out)
 {
-    format(delivery, delivery->fields.body_size, out);
-}
-
-size_t
-delivery_format_around(const struct delivery *delivery,
-                       struct body_gap gap,
-                       struct bytes *out)
-{
-    size_t rest = gap.from + gap.size;
-    size_t count = delivery->fields.body_size - rest;
-    size_t end = LITERAL_SIZE(DATE_FIELD "}") +
-                 decimal_size(delivery->fields.received_ms / 1000);
-    format(delivery, gap.from, out);
-    uint8_t *at = bytes_extend(out, count) - end; /* the end moves behind the rest */
-    memmove(at + count, at, end);
-    (void)put_data(at, delivery->body->data + rest, count);
-    return count + end;
+    (void)delivery_format_around(delivery, (struct body_gap){0, 0}, out);
 }
 
 uint32_t
 message_frame_size(const struct message_view *view)
 {
-    return (uint32_t)(FIXED_BYTES + ID_BYTES +
-                      KEY_BYTES((size_t)view->fields.key_size) +
-                      view->fields.body_size +
-                      decimal_size(view->fields.received_ms / 1000));
+    const struct message_fields *f = &view->fields;
+    size_t attributes = f->attributes_kind == ATTRIBUTES_JSON
+                            ? LITERAL_SIZE(ATTRIBUTES_FIELD) + f->attributes_size
+                            : 0;
+    return (uint32_t)(FIXED_BYTES + ID_BYTES + KEY_BYTES((size_t)f->key_size) +
+                      f->body_size + decimal_size(f->received_ms / 1000) + attributes);
 }
 
 void

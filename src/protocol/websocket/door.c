@@ -30,7 +30,9 @@ expected_reply(const struct stream *s, const struct request *r)
     switch (r->admin->command) {
     case ADMIN_GETMSGS:
     case ADMIN_GETDLQMSGS:
-        return REPLY_SMALL + r->admin->count * REPLY_ROW;
+        return REPLY_SMALL +
+               r->admin->count *
+                   (REPLY_ROW + (r->admin->is_detailed ? LIMIT_REASON_BYTES : 0u));
     case ADMIN_GETMSG:
     case ADMIN_GETDLQMSG:
         return REPLY_SMALL + stream_max_message_bytes(s);

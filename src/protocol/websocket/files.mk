@@ -2,7 +2,7 @@
 noinst_LIBRARIES += src/protocol/websocket/libwebsocket.a
 src_protocol_websocket_libwebsocket_a_SOURCES = \
 	src/protocol/websocket/deflate.c src/protocol/websocket/deflate.h \
-	src/protocol/websocket/delivery.c src/protocol/websocket/delivery.h \
+	src/protocol/websocket/delivery.c \
 	src/protocol/websocket/door.c src/protocol/websocket/door.h \
 	src/protocol/websocket/fields.c src/protocol/websocket/fields.h \
 	src/protocol/websocket/frame.c src/protocol/websocket/frame.h \

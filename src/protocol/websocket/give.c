@@ -154,7 +154,8 @@ deliver(struct stream *s, const struct delivery *d)
         s->ending = ENDING_NO_MEMORY;
         return;
     }
-    if (d->fields.body_size < LONG_BYTES || s->out.borrowed.blob != NULL) {
+    if (d->fields.body_size < LONG_BYTES || s->out.borrowed.blob != NULL ||
+        d->fields.type == BODY_AMQP) {
         size_t begin = ws_encode_begin(out);
         delivery_format(d, out);
         end_frame(s, begin);

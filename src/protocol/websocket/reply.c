@@ -10,7 +10,6 @@
 
 #include "base/log.h"
 #include "base/text.h"
-#include "protocol/websocket/delivery.h"
 #include "protocol/websocket/put.h"
 #include "protocol/websocket/reason.h"
 
@@ -18,9 +17,8 @@
 #include <string.h>
 
 #define SUCCESS         "\"status\":\"Success.\""
-/* Longest row of a list: id, five numbers, their commas and the end of the line; of
- * dead letters also when, and beside this the reason. */
-#define LIST_ROW_MAX    (UUID_TEXT_SIZE + 7 + 10 + 10 + 3 + 3 + 2 * DECIMAL_MAX + 2)
+/* Longest row of a list: id, five numbers and their commas. */
+#define LIST_ROW_MAX    (UUID_TEXT_SIZE + 5 * (DECIMAL_MAX + 1))
 #define HISTORY_ROW_MAX (10 * (DECIMAL_MAX + 1) + 2)
 #define USAGE_FIGURES   5
 
@@ -86,34 +84,38 @@ put_column(uint8_t *at, uint64_t value)
     return put_decimal(at, value);
 }
 
+/* The text comes last, so it may have commas; it has no line ends (reason_new()). */
+static void
+put_death(const struct message_view *view, struct bytes *out)
+{
+    bytes_put_u8(out, ',');
+    bytes_put_text(out, view->dead_reason);
+    put_number_field(out, ",", view->dead_ms / 1000);
+    if (view->dead_text == NULL)
+        return;
+    bytes_put_u8(out, ',');
+    json_escape(out, blob_slice(view->dead_text));
+}
+
 static void
 put_list(const struct reply *reply, struct bytes *out)
 {
     bytes_put_text(out, SUCCESS ",\"csv\":\"");
-    size_t most = (size_t)reply->row_count * LIST_ROW_MAX + 1;
-    for (uint32_t i = 0; reply->is_detailed && i < reply->row_count; i++)
-        most += strlen(reply->rows[i].dead_reason);
-    bytes_reserve(out, most);
-    uint8_t *at = out->data + out->size;
     for (uint32_t i = 0; i < reply->row_count; i++) {
         const struct message_view *view = &reply->rows[i];
-        at = put_id(at, &view->id);
+        bytes_reserve(out, LIST_ROW_MAX);
+        uint8_t *at = put_id(out->data + out->size, &view->id);
         at = put_column(at, message_frame_size(view));
         at = put_column(at, view->fields.delay_secs);
         at = put_column(at, view->fields.durability);
         at = put_column(at, view->fields.type);
         at = put_column(at, view->fields.received_ms / 1000);
-        if (reply->is_detailed) {
-            size_t size = strlen(view->dead_reason);
-            *at++ = ',';
-            memcpy(at, view->dead_reason, size);
-            at = put_column(at + size, view->dead_ms / 1000);
-        }
-        at = PUT_LITERAL(at, "\\n");
+        out->size = (size_t)(at - out->data);
+        if (reply->is_detailed)
+            put_death(view, out);
+        bytes_put_text(out, "\\n");
     }
-    *at++ = '"';
-    out->size = (size_t)(at - out->data);
-    assert(out->size <= out->capacity);
+    bytes_put_u8(out, '"');
 }
 
 /* A message whose file was damaged: the file, when it is not too big (manual). */
@@ -138,15 +140,9 @@ put_message(const struct reply *reply, struct bytes *out)
     if (view->is_damaged || view->body == NULL) {
         put_damaged(view, out);
     } else {
-        struct message_text m = {
-            .id = &view->id,
-            .key = slice_of(view->body->data + view->fields.body_size,
-                            view->fields.key_size),
-            .body = slice_of(view->body->data, view->fields.body_size),
-            .type = view->fields.type,
-            .received_secs = view->fields.received_ms / 1000,
-        };
-        message_put(&m, out);
+        struct delivery d = {
+            .id = view->id, .has_id = true, .body = view->body, .fields = view->fields};
+        delivery_format(&d, out);
     }
     put_number_field(out, ",\"len\":", message_frame_size(view));
     put_number_field(out, ",\"delay\":", view->fields.delay_secs);
@@ -251,6 +247,11 @@ put_story(const struct message_story *story, struct bytes *out)
     put_number_field(out, ",\"dropped\":", story->dropped);
     if (story->lease_until_ms != 0)
         put_number_field(out, ",\"leaseuntil\":", story->lease_until_ms);
+    if (story->text_size > 0) {
+        bytes_put_text(out, ",\"text\":\"");
+        json_escape(out, slice_of(story->text, story->text_size));
+        bytes_put_u8(out, '"');
+    }
     bytes_put_text(out, ",\"csv\":\"");
     for (uint32_t i = 0; i < story->count; i++) {
         const struct story_event *e = &story->events[i];

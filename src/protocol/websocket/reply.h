@@ -27,7 +27,8 @@ size_t delivery_format_around(const struct delivery *delivery,
 void notice_format(const struct notice *notice, struct bytes *out);
 void push_format(const struct push *push, struct bytes *out);
 /* Bytes of the frame that a subscriber gets: "length in bytes" of getmsg and getmsgs
- * (89 for the manual's example: type 1, body of five bytes, no key). */
+ * (89 for the manual's example: type 1, body of five bytes, no key). What came by
+ * another door counts as it is kept. */
 uint32_t message_frame_size(const struct message_view *view);
 
 #endif

@@ -4,14 +4,13 @@
  * The most frequent request of all: one pass over the members, one copy of the body. A
  * body in JSON stays in wire form, the inside of its string as it came; plain text and
  * binary frames are brought into that form here, once. */
+#include "base/json_walk.h"
 #include "base/text.h"
 #include "protocol/websocket/fields.h"
 #include "protocol/websocket/room.h"
 
 #include <string.h>
 
-#define TYPE_TEXT       1
-#define TYPE_BINARY     2
 #define DURABILITY_MOST 2
 /* json_escape() reserves this much for one escape. */
 #define ESCAPE_ROOM     64
@@ -23,6 +22,9 @@ struct members {
     const struct json_member *durability;
     const struct json_member *key;
     const struct json_member *priority;
+    const struct json_member *attributes;
+    const struct json_member *ttl;
+    const struct json_member *dedup;
     const struct json_member *context;
 };
 
@@ -39,6 +41,10 @@ find_members(const struct json_object *o)
     for (size_t i = 0; i < o->count; i++) {
         const struct json_member *m = &o->members[i];
         switch (m->key.size) {
+        case 3:
+            if (is_key(m, "ttl"))
+                found.ttl = m;
+            break;
         case 4:
             if (is_key(m, "body"))
                 found.body = m;
@@ -52,6 +58,8 @@ find_members(const struct json_object *o)
         case 7:
             if (is_key(m, "context"))
                 found.context = m;
+            else if (is_key(m, "dedupid"))
+                found.dedup = m;
             break;
         case 8:
             if (is_key(m, "priority"))
@@ -60,6 +68,8 @@ find_members(const struct json_object *o)
         case 10:
             if (is_key(m, "durability"))
                 found.durability = m;
+            else if (is_key(m, "attributes"))
+                found.attributes = m;
             break;
         case 12:
             if (is_key(m, "publisherkey"))
@@ -87,21 +97,6 @@ is_good_key(struct slice key)
         if (!is_key_char(key.data[i]))
             return false;
     return key.size > 0;
-}
-
-/* Body and key in one blob; false when out of memory. */
-static bool
-make_body(struct publish_fields *f, struct slice body, struct slice key)
-{
-    f->body = blob_try_new(body.size + key.size);
-    if (f->body == NULL)
-        return false;
-    if (body.size > 0)
-        memcpy(f->body->data, body.data, body.size);
-    if (key.size > 0)
-        memcpy(f->body->data + body.size, key.data, key.size);
-    f->fields.key_size = (uint8_t)key.size;
-    return true;
 }
 
 /* Base64 has no character that JSON must escape, but a client may escape what it likes
@@ -139,7 +134,7 @@ read_body(struct request_parser *p,
         return true;
     }
     *ret_body = m->value;
-    return type != TYPE_BINARY || read_base64(p, ret_body, code);
+    return type != BODY_BINARY || read_base64(p, ret_body, code);
 }
 
 static bool
@@ -179,6 +174,43 @@ read_options(const struct members *m,
             !field_byte(m->priority, 1, MESSAGE_PRIORITIES, &f->priority))
             code_add(code, FAILURE_PRIORITY);
     }
+    if (m->ttl != NULL &&
+        (type == QUEUE_COPY || !field_whole(m->ttl, 1, UINT32_MAX / 1000, &f->ttl_ms)))
+        code_add(code, FAILURE_TTL);
+    f->ttl_ms *= 1000;
+}
+
+/* An object of texts stays as it was written. Empty: it has none, or is wrong. */
+static struct slice
+read_attributes(const struct json_member *m, uint16_t *code)
+{
+    struct json_walk walk;
+    struct json_item item;
+    size_t size;
+    size_t count = 0;
+    json_walk_begin(&walk, m->value);
+    bool is_good = m->type == JSON_OBJECT && json_walk_next(&walk, &item);
+    for (; is_good && json_walk_next(&walk, &item); count++)
+        is_good = item.type == JSON_STRING && item.key.size > 0 &&
+                  json_unescaped_size(item.key, &size) == ST_OK &&
+                  json_unescaped_size(item.raw, &size) == ST_OK;
+    if (!is_good)
+        code_add(code, FAILURE_ATTRIBUTES);
+    return is_good && count > 0 ? m->value : slice_of(NULL, 0);
+}
+
+/* Into room, because it may lie in scratch, which the body needs. Empty: it is no text,
+ * or too long. */
+static struct slice
+copy_text(struct request_parser *p,
+          const struct json_member *m,
+          uint8_t *room,
+          size_t most)
+{
+    struct slice text;
+    if (!field_text(p, m, most, &text) || text.size == 0)
+        return slice_of(NULL, 0);
+    return slice_of(memcpy(room, text.data, text.size), text.size);
 }
 
 static bool
@@ -189,21 +221,29 @@ read_fields(struct request_parser *p,
             uint16_t *code)
 {
     struct publish_fields f = {.fields = message_fields_default()};
-    struct slice body = slice_of(NULL, 0);
-    struct slice text = slice_of(NULL, 0);
+    struct publish_parts parts = {0};
     uint8_t key[LIMIT_KEY_BYTES];
-    if (m->type != NULL && !field_byte(m->type, TYPE_TEXT, TYPE_BINARY, &f.fields.type))
+    uint8_t dedup[DEDUP_BYTES];
+    if (m->type != NULL && !field_byte(m->type, BODY_TEXT, BODY_BINARY, &f.fields.type))
         code_add(code, FAILURE_TYPE);
     read_options(m, type, &f.fields, code);
     if (m->key != NULL && type == QUEUE_DISTRIBUTE) {
-        if (!field_text(p, m->key, sizeof(key), &text) || !is_good_key(text))
+        parts.key = copy_text(p, m->key, key, sizeof key);
+        if (!is_good_key(parts.key))
             code_add(code, FAILURE_KEY);
-        else /* it may lie in scratch, which the body needs */
-            text = slice_of(memcpy(key, text.data, text.size), text.size);
     }
-    if (!read_body(p, m->body, f.fields.type, &body, code))
+    if (m->dedup != NULL) {
+        parts.dedup = copy_text(p, m->dedup, dedup, sizeof dedup);
+        if (parts.dedup.size == 0 || type == QUEUE_COPY || f.fields.durability == 0)
+            code_add(code, FAILURE_DEDUP);
+    }
+    if (m->attributes != NULL)
+        parts.attributes = read_attributes(m->attributes, code);
+    if (parts.attributes.size > 0)
+        f.fields.attributes_kind = ATTRIBUTES_JSON;
+    if (!read_body(p, m->body, f.fields.type, &parts.body, code))
         return false;
-    if (*code == 0 && !make_body(&f, body, text))
+    if (*code == 0 && !publish_set_parts(&f, &parts))
         return false;
     *out = f;
     return true;
@@ -239,7 +279,7 @@ static struct request *
 parse_binary(const struct speaker *speaker, struct slice payload)
 {
     struct publish_fields f = {.fields = message_fields_default()};
-    f.fields.type = TYPE_BINARY;
+    f.fields.type = BODY_BINARY;
     f.body = blob_try_new(base64_encoded_size(payload.size));
     if (f.body == NULL)
         return NULL;
@@ -258,7 +298,7 @@ parse_plain(struct request_parser *p, const struct speaker *speaker, struct slic
         json_escape(&p->scratch, text);
         text = slice_of(p->scratch.data, p->scratch.size);
     }
-    if (!make_body(&f, text, slice_of(NULL, 0)))
+    if (!publish_set_parts(&f, &(struct publish_parts){.body = text}))
         return NULL;
     return publish_request(speaker, slice_of(NULL, 0), &f, 0);
 }

@@ -19,6 +19,25 @@ parse_logout(const struct speaker *speaker,
     return r;
 }
 
+/* What a nack may say beyond the manual. */
+static void
+read_nack(struct request_parser *p, struct settle_fields *settle, uint16_t *code)
+{
+    const struct json_member *retry = json_find(&p->object, "retry");
+    const struct json_member *reason = json_find(&p->object, "reason");
+    struct slice text;
+    uint32_t secs = 0;
+    if (retry != NULL && !field_whole(retry, 0, LIMIT_LATER_SECS, &secs))
+        code_add(code, FAILURE_RETRY);
+    settle->outcome = retry != NULL ? OUTCOME_RELEASE : OUTCOME_REJECT;
+    settle->has_retry = retry != NULL;
+    settle->retry_ms = 1000 * secs;
+    if (field_text(p, reason, LIMIT_ENTRY_BYTES, &text))
+        settle->reason = reason_new(text);
+    else if (reason != NULL)
+        code_add(code, FAILURE_REASON);
+}
+
 static struct request *
 parse_settle(struct request_parser *p,
              const struct speaker *speaker,
@@ -33,7 +52,10 @@ parse_settle(struct request_parser *p,
     r->settle.has_id = field_id(p, json_find(&p->object, "id"), &r->settle.id);
     if (!field_whole(ack, 0, 1, &value))
         code_add(&code, FAILURE_ACK);
-    r->settle.outcome = value == 1 ? OUTCOME_ACK : OUTCOME_REJECT;
+    if (value == 1)
+        r->settle.outcome = OUTCOME_ACK;
+    else
+        read_nack(p, &r->settle, &code);
     r->code = code;
     return r;
 }

@@ -1,4 +1,4 @@
-/* WebSocket: the HTTP request that begins it. Its host names the queue. */
+/* WebSocket: the HTTP request that begins it. Its path or its host names the queue. */
 #include "protocol/websocket/inside.h"
 
 #include "wire/http.h"
@@ -72,7 +72,9 @@ websocket_upgrade(struct stream *s, const uint8_t *data, size_t size)
     const struct websocket_tools *tools = s->tools;
     if (outcome == HTTP_UPGRADE &&
         is_origin_allowed(tools->options.allowed_origins, upgrade.origin))
-        status = find_queue(s, upgrade.host, &ws->queue);
+        status = upgrade.path.size > 0
+                     ? s->calls->find_queue(s, upgrade.path, &ws->queue)
+                     : find_queue(s, upgrade.host, &ws->queue);
     if (status == ST_OK) {
         begin(s, &upgrade);
         return used;

@@ -79,7 +79,7 @@ static const struct slice refused[] = {
     REQUEST("get / HTTP/1.1\r\n" HOST UPGRADE KEY VERSION "\r\n"),
     REQUEST("POST / HTTP/1.1\r\n" HOST UPGRADE KEY VERSION "\r\n"),
     REQUEST("HEAD / HTTP/1.1\r\n" HOST UPGRADE KEY VERSION "\r\n"),
-    REQUEST("GET /a HTTP/1.1\r\n" HOST UPGRADE KEY VERSION "\r\n"),
+    REQUEST("GET /a b HTTP/1.1\r\n" HOST UPGRADE KEY VERSION "\r\n"),
     REQUEST("GET /?a=b HTTP/1.1\r\n" HOST UPGRADE KEY VERSION "\r\n"),
     REQUEST("GET http://demo/ HTTP/1.1\r\n" HOST UPGRADE KEY VERSION "\r\n"),
     REQUEST("GET * HTTP/1.1\r\n" HOST UPGRADE KEY VERSION "\r\n"),

@@ -1,0 +1,104 @@
+/* AMQP values: reading the type system of AMQP 1.0 (part 1 of the standard).
+ *
+ * Every encoding says how long it is, so a value is read in constant time without a
+ * look inside: nothing recurses, however deep a client nests. Nothing is copied: slices
+ * are borrowed from what is read. Pure; any thread. */
+#ifndef HF_PROTOCOL_CONTENT_AMQP_VALUE_H
+#define HF_PROTOCOL_CONTENT_AMQP_VALUE_H
+
+#include "base/bytes.h"
+
+/* The described types that a server meets: X(name here, code, symbolic name). */
+/* clang-format off */
+#define AMQP_DESCRIPTORS(X)                                                            \
+    X(OPEN, 0x10, "open:list")                                                         \
+    X(BEGIN, 0x11, "begin:list")                                                       \
+    X(ATTACH, 0x12, "attach:list")                                                     \
+    X(FLOW, 0x13, "flow:list")                                                         \
+    X(TRANSFER, 0x14, "transfer:list")                                                 \
+    X(DISPOSITION, 0x15, "disposition:list")                                           \
+    X(DETACH, 0x16, "detach:list")                                                     \
+    X(END, 0x17, "end:list")                                                           \
+    X(CLOSE, 0x18, "close:list")                                                       \
+    X(ERROR, 0x1d, "error:list")                                                       \
+    X(RECEIVED, 0x23, "received:list")                                                 \
+    X(ACCEPTED, 0x24, "accepted:list")                                                 \
+    X(REJECTED, 0x25, "rejected:list")                                                 \
+    X(RELEASED, 0x26, "released:list")                                                 \
+    X(MODIFIED, 0x27, "modified:list")                                                 \
+    X(SOURCE, 0x28, "source:list")                                                     \
+    X(TARGET, 0x29, "target:list")                                                     \
+    X(COORDINATOR, 0x30, "coordinator:list")                                           \
+    X(TRANSACTIONAL_STATE, 0x34, "transactional-state:list")                           \
+    X(SASL_MECHANISMS, 0x40, "sasl-mechanisms:list")                                   \
+    X(SASL_INIT, 0x41, "sasl-init:list")                                               \
+    X(SASL_CHALLENGE, 0x42, "sasl-challenge:list")                                     \
+    X(SASL_RESPONSE, 0x43, "sasl-response:list")                                       \
+    X(SASL_OUTCOME, 0x44, "sasl-outcome:list")                                         \
+    X(HEADER, 0x70, "header:list")                                                     \
+    X(DELIVERY_ANNOTATIONS, 0x71, "delivery-annotations:map")                          \
+    X(MESSAGE_ANNOTATIONS, 0x72, "message-annotations:map")                            \
+    X(PROPERTIES, 0x73, "properties:list")                                             \
+    X(APPLICATION_PROPERTIES, 0x74, "application-properties:map")                      \
+    X(DATA, 0x75, "data:binary")                                                       \
+    X(SEQUENCE, 0x76, "amqp-sequence:list")                                            \
+    X(VALUE, 0x77, "amqp-value:*")                                                     \
+    X(FOOTER, 0x78, "footer:map")
+
+#define AMQP_DESCRIPTOR(name, code, symbol) AMQP_##name = code,
+enum { AMQP_UNDESCRIBED = 0, AMQP_DESCRIPTORS(AMQP_DESCRIPTOR) AMQP_UNKNOWN = 0xff };
+#undef AMQP_DESCRIPTOR
+/* clang-format on */
+
+enum amqp_type {
+    AMQP_NULL,
+    AMQP_BOOLEAN,
+    AMQP_UNSIGNED,
+    AMQP_SIGNED, /* timestamps too */
+    AMQP_FLOAT,  /* of 4 bytes or 8 */
+    AMQP_UUID,
+    AMQP_BINARY,
+    AMQP_STRING, /* not checked to be UTF-8 */
+    AMQP_SYMBOL,
+    AMQP_LIST,
+    AMQP_MAP,
+    AMQP_OTHER, /* decimals, char, arrays, and what is described twice */
+};
+
+/* All zero is a null. */
+struct amqp_value {
+    enum amqp_type type;
+    uint8_t descriptor;
+    uint64_t number;    /* the bits of a number; the count of a list or map */
+    struct slice data;  /* behind constructor, size and count */
+    struct slice whole; /* all of its encoding */
+};
+
+/* Takes one value from the front of rest. False: there is no whole one. */
+bool amqp_read(struct slice *rest, struct amqp_value *ret_value) MUST_USE;
+/* A string or symbol with this text. */
+bool amqp_is_text(const struct amqp_value *value, const char *text);
+
+/* A cursor over the fields of a list, or the keys and values of a map. Behind the last
+ * one come nulls. What is malformed or of another type than asked for reads as a null and
+ * sets is_bad, so a caller checks once, at the end. */
+struct amqp_fields {
+    struct slice rest;
+    uint64_t left;
+    bool is_bad;
+};
+
+/* A null has no fields; what is neither that, a list nor a map is bad. */
+struct amqp_fields amqp_fields_of(const struct amqp_value *value);
+struct amqp_value amqp_next(struct amqp_fields *f);
+/* Of that type, or a null. */
+struct amqp_value amqp_next_of(struct amqp_fields *f, enum amqp_type type);
+void amqp_skip(struct amqp_fields *f, unsigned count);
+/* A null is false. */
+bool amqp_next_bool(struct amqp_fields *f);
+/* Unsigned and at most 32 bits; a null is if_null. */
+uint32_t amqp_next_uint(struct amqp_fields *f, uint32_t if_null);
+/* The same of a mandatory field: a null is bad. */
+uint32_t amqp_need_uint(struct amqp_fields *f);
+
+#endif

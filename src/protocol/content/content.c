@@ -1,0 +1,263 @@
+/* Content: one reader for each encoding. The room for texts is reserved before the first
+ * is written, so that it does not move under the slices that point into it. */
+#include "protocol/content/content.h"
+
+#include "base/json_walk.h"
+#include "base/mem.h"
+#include "base/text.h"
+#include "protocol/content/amqp_sections.h"
+#include "protocol/content/sqs_block.h"
+
+#include <inttypes.h>
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define NUMBER_BYTES   40 /* of a number or a UUID as text */
+#define UNESCAPE_BYTES 64 /* that unescaping may reserve beyond its text */
+
+static bool
+has_room(const struct content *c)
+{
+    return c->attribute_count < CONTENT_ATTRIBUTES;
+}
+
+static void
+add(struct content *c, struct slice name, struct slice value, enum attribute_type type)
+{
+    if (name.size == 0 || !utf8_is_valid(name))
+        return;
+    if (type == ATTRIBUTE_TEXT && !utf8_is_valid(value))
+        type = ATTRIBUTE_BINARY;
+    if (c->attributes == NULL)
+        c->attributes = mem_alloc(CONTENT_ATTRIBUTES * sizeof *c->attributes);
+    c->attributes[c->attribute_count++] = (struct attribute){name, value, type};
+}
+
+/* --- Of WebSocket and SQS --- */
+
+static struct slice
+unescape(struct content *c, struct slice raw)
+{
+    size_t begin = c->text_room.size;
+    json_unescape_loosely(raw, &c->text_room);
+    return slice_of(c->text_room.data + begin, c->text_room.size - begin);
+}
+
+static void
+read_json(struct content *c, struct slice object)
+{
+    struct json_walk walk;
+    struct json_item item;
+    bytes_reserve(&c->text_room, object.size + UNESCAPE_BYTES);
+    json_walk_begin(&walk, object);
+    if (!json_walk_next(&walk, &item) || item.type != JSON_OBJECT)
+        return;
+    while (has_room(c) && json_walk_next(&walk, &item) && item.type == JSON_STRING)
+        add(c, unescape(c, item.key), unescape(c, item.raw), ATTRIBUTE_TEXT);
+}
+
+static void
+read_sqs(struct content *c, struct slice block)
+{
+    struct kept kept;
+    struct kept_attribute a;
+    if (kept_read(block, &kept) != ST_OK)
+        return;
+    while (has_room(c) && kept_next(&kept.attributes, &a)) {
+        bool is_number = slice_begins_with(a.type, "Number");
+        add(c, a.name, a.value,
+            a.is_binary ? ATTRIBUTE_BINARY
+            : is_number ? ATTRIBUTE_NUMBER
+                        : ATTRIBUTE_TEXT);
+    }
+}
+
+/* --- Of AMQP --- */
+
+static void
+set_binary(struct content *c, struct slice bytes)
+{
+    c->type = BODY_BINARY;
+    if (bytes.size > 0)
+        base64_encode(bytes,
+                      bytes_extend(&c->body_room, base64_encoded_size(bytes.size)));
+}
+
+static void
+join_data(struct content *c, struct slice message)
+{
+    struct bytes all = {0};
+    struct amqp_value section;
+    while (amqp_read(&message, &section))
+        if (section.descriptor == AMQP_DATA)
+            bytes_put_slice(&all, section.data);
+    set_binary(c, slice_of(all.data, all.size));
+    bytes_fini(&all);
+}
+
+static void
+set_encoded(struct content *c, struct slice sections)
+{
+    set_binary(c, sections);
+    add(c, slice_from_text("x-body-encoding"), slice_from_text("amqp"), ATTRIBUTE_TEXT);
+}
+
+static void
+read_amqp_body(struct content *c, struct slice message, const struct amqp_value *body)
+{
+    bool is_text = body->type == AMQP_STRING || body->type == AMQP_SYMBOL;
+    c->type = BODY_TEXT;
+    if (body->descriptor == AMQP_DATA)
+        join_data(c, message);
+    else if (body->type == AMQP_BINARY)
+        set_binary(c, body->data);
+    else if (is_text && utf8_is_valid(body->data))
+        json_escape(&c->body_room, body->data);
+    else if (body->type != AMQP_NULL)
+        set_encoded(c, body->whole);
+}
+
+/* With few digits if these say it exactly, as for 0.1. False: it is not finite. */
+static bool
+format_float(const struct amqp_value *v, char out[NUMBER_BYTES])
+{
+    uint32_t bits = (uint32_t)v->number;
+    float single;
+    double number;
+    bool is_single = v->data.size == sizeof single;
+    memcpy(&single, &bits, sizeof single);
+    memcpy(&number, &v->number, sizeof number);
+    if (is_single)
+        number = (double)single;
+    (void)snprintf(out, NUMBER_BYTES, "%.*g", is_single ? 6 : 15, number);
+    if (is_single ? strtof(out, NULL) != single : strtod(out, NULL) != number)
+        (void)snprintf(out, NUMBER_BYTES, "%.*g", is_single ? 9 : 17, number);
+    return isfinite(number);
+}
+
+static void
+add_property(struct content *c, struct slice name, const struct amqp_value *v)
+{
+    char *text = memset(bytes_extend(&c->text_room, NUMBER_BYTES), 0, NUMBER_BYTES);
+    enum attribute_type type = ATTRIBUTE_NUMBER;
+    struct uuid id;
+    switch (v->type) {
+    case AMQP_NULL:
+        return;
+    case AMQP_BOOLEAN:
+        add(c, name, slice_from_text(v->number != 0 ? "true" : "false"),
+            ATTRIBUTE_TEXT);
+        return;
+    case AMQP_STRING:
+    case AMQP_SYMBOL:
+        add(c, name, v->data, ATTRIBUTE_TEXT);
+        return;
+    case AMQP_BINARY:
+        add(c, name, v->data, ATTRIBUTE_BINARY);
+        return;
+    case AMQP_LIST:
+    case AMQP_MAP:
+    case AMQP_OTHER:
+        add(c, name, v->whole, ATTRIBUTE_BINARY);
+        return;
+    case AMQP_UNSIGNED:
+        (void)snprintf(text, NUMBER_BYTES, "%" PRIu64, v->number);
+        break;
+    case AMQP_SIGNED:
+        (void)snprintf(text, NUMBER_BYTES, "%" PRId64, (int64_t)v->number);
+        break;
+    case AMQP_FLOAT:
+        type = format_float(v, text) ? ATTRIBUTE_NUMBER : ATTRIBUTE_TEXT;
+        break;
+    case AMQP_UUID:
+        memcpy(id.b, v->data.data, UUID_SIZE);
+        uuid_format(&id, text);
+        type = ATTRIBUTE_TEXT;
+        break;
+    }
+    add(c, name, slice_from_text(text), type);
+}
+
+static void
+read_amqp_properties(struct content *c, const struct amqp_value *map)
+{
+    struct amqp_fields f = amqp_fields_of(map);
+    size_t count = f.left / 2 < CONTENT_ATTRIBUTES ? f.left / 2 : CONTENT_ATTRIBUTES;
+    bytes_reserve(&c->text_room, count * NUMBER_BYTES);
+    for (; count > 0 && has_room(c); count--) {
+        struct amqp_value name = amqp_next(&f);
+        struct amqp_value value = amqp_next(&f);
+        if (name.type == AMQP_STRING || name.type == AMQP_SYMBOL)
+            add_property(c, name.data, &value);
+    }
+}
+
+static void
+read_amqp(struct content *c, struct slice message)
+{
+    struct amqp_sections sections;
+    if (amqp_sections_read(message, &sections)) {
+        read_amqp_body(c, message, &sections.body);
+        read_amqp_properties(c, &sections.application_properties);
+    } else {
+        set_encoded(c, message);
+    }
+    c->body = c->body_room.size > 0 ? slice_of(c->body_room.data, c->body_room.size)
+                                    : slice_from_text("");
+}
+
+/* --- Of all --- */
+
+static int
+compare_names(const void *a, const void *b)
+{
+    return slice_compare(((const struct attribute *)a)->name,
+                         ((const struct attribute *)b)->name);
+}
+
+static void
+sort_by_name(struct content *c)
+{
+    size_t count = 1;
+    qsort(c->attributes, c->attribute_count, sizeof *c->attributes, compare_names);
+    for (size_t i = 1; i < c->attribute_count; i++)
+        if (compare_names(&c->attributes[count - 1], &c->attributes[i]) != 0)
+            c->attributes[count++] = c->attributes[i];
+    c->attribute_count = count;
+}
+
+void
+content_init(struct content *c,
+             const struct blob *message,
+             const struct message_fields *fields,
+             enum attributes_kind own)
+{
+    *c = (struct content){
+        .body = slice_of(message->data, fields->body_size),
+        .type = fields->type,
+        .key = slice_of(message->data + fields->body_size, fields->key_size),
+    };
+    struct slice block = slice_of(c->key.data + c->key.size, fields->attributes_size);
+    if (fields->type == BODY_AMQP)
+        read_amqp(c, c->body);
+    else if (fields->attributes_kind == own)
+        c->own = block;
+    else if (fields->attributes_kind == ATTRIBUTES_JSON)
+        read_json(c, block);
+    else if (fields->attributes_kind == ATTRIBUTES_SQS)
+        read_sqs(c, block);
+    if (c->attribute_count > 1)
+        sort_by_name(c);
+}
+
+void
+content_fini(struct content *c)
+{
+    if (c->attributes == NULL && c->body_room.data == NULL && c->text_room.data == NULL)
+        return; /* most messages: three calls less */
+    mem_free(c->attributes);
+    bytes_fini(&c->body_room);
+    bytes_fini(&c->text_room);
+}
