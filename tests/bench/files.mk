@@ -2,7 +2,7 @@
 check_PROGRAMS += tests/bench/bench-message
 tests_bench_bench_message_SOURCES = tests/bench/message.c \
 	tests/unit/broker/world.c tests/unit/broker/world.h
-tests_bench_bench_message_LDADD = src/protocol/websocket/libwebsocket.a src/wire/libwire.a \
+tests_bench_bench_message_LDADD = src/protocol/websocket/libwebsocket.a src/protocol/content/libcontent.a src/wire/libwire.a \
 	$(BROKER_LIBS) $(ZLIB_LIBS)
 
 # All of them, about ten minutes; BENCH=--short for two. Nodes and load want the machine for themselves.
