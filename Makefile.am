@@ -26,6 +26,7 @@ PARCEL_LIBS = src/parcel/libparcel.a $(QUEUE_LIBS)
 BROKER_LIBS = src/broker/libbroker.a $(PARCEL_LIBS)
 PROTOCOL_LIBS = src/protocol/websocket/libwebsocket.a src/protocol/content/libcontent.a src/wire/libwire.a $(PARCEL_LIBS) $(ZLIB_LIBS)
 HTTP_LIBS = src/protocol/http/libhttp.a src/protocol/content/libcontent.a src/wire/libwire.a $(PARCEL_LIBS) $(EXPAT_LIBS)
+AMQP_LIBS = src/protocol/amqp/libamqp.a src/protocol/content/libcontent.a src/wire/libwire.a $(PARCEL_LIBS)
 SMQ_LIBS = src/protocol/smq/libsmq.a $(HTTP_LIBS)
 SQS_LIBS = src/protocol/sqs/libsqs.a $(HTTP_LIBS)
 RLOG_LIBS = raft/librlog.a $(RAFT_LIBS) $(BASE_LIBS)
@@ -37,7 +38,7 @@ SERVER_LIBS = src/server/libserver.a src/control/libcontrol.a src/node/libnode.a
 	src/net/libnet.a src/replica/libreplica.a cluster/libcluster.a \
 	raft/offline/liboffline.a raft/disk/libdisk.a raft/librlog.a $(RAFT_LIBS) \
 	src/protocol/websocket/libwebsocket.a src/protocol/sqs/libsqs.a src/protocol/smq/libsmq.a \
-	src/protocol/http/libhttp.a src/protocol/content/libcontent.a src/wire/libwire.a \
+	src/protocol/amqp/libamqp.a src/protocol/http/libhttp.a src/protocol/content/libcontent.a src/wire/libwire.a \
 	src/broker/libbroker.a src/parcel/libparcel.a src/queue/libqueue.a src/base/libbase.a \
 	$(LIBEVENT_LIBS) $(LIBUV_LIBS) $(OPENSSL_LIBS) $(YAJL_LIBS) $(ZLIB_LIBS) $(INIH_LIBS) $(EXPAT_LIBS)
 CTL_LIBS = src/ctl/libctl.a src/ctl/queue/libqueue.a src/ctl/node/libnode.a src/ctl/cli/libcli.a \
@@ -50,6 +51,7 @@ include $(srcdir)/src/parcel/files.mk
 include $(srcdir)/src/wire/files.mk
 include $(srcdir)/src/broker/files.mk
 include $(srcdir)/src/protocol/content/files.mk
+include $(srcdir)/src/protocol/amqp/files.mk
 include $(srcdir)/src/protocol/http/files.mk
 include $(srcdir)/src/protocol/smq/files.mk
 include $(srcdir)/src/protocol/sqs/files.mk

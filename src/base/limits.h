@@ -58,6 +58,18 @@
 #define LIMIT_HTTP_PARTIAL_BYTES (64u << 20)
 #define LIMIT_HTTP_SMALL_BYTES   (64u << 10)
 
+/* One connection of AMQP. */
+#define LIMIT_AMQP_FIRST_FRAME_BYTES 8192 /* until it is open */
+#define LIMIT_AMQP_FRAME_BYTES       65536
+#define LIMIT_AMQP_MESSAGE_BYTES     (1u << 20) /* the most that max-message-bytes can be */
+#define LIMIT_AMQP_PARTS_BYTES       (8u << 20) /* of all unfinished messages */
+#define LIMIT_AMQP_SESSIONS          1024
+#define LIMIT_AMQP_LINKS             4096
+#define LIMIT_AMQP_CREDIT                                                              \
+    1024 /* a producer's, with its messages that have no outcome */
+#define LIMIT_AMQP_UNSENT_BYTES (128u << 10) /* then no transfer is written */
+#define LIMIT_AMQP_HEARTBEAT_MS 50           /* we send them no more often */
+
 /* Of the process, kept back from clients: for files, peers, the operator, health. */
 #define LIMIT_RESERVED_DESCRIPTORS 320
 

@@ -19,6 +19,7 @@
 #define RECORDS_A_READ  256  /* each costs its decryption, however little it holds */
 #define LITTLE_BYTES    8192 /* far less than one read of the socket takes */
 #define DISCARDS_A_TURN 8
+#define END_OF_STREAM   "end of stream"
 
 /* --- Back-pressure --- */
 
@@ -83,10 +84,21 @@ take(struct conn *c, uint8_t *data, size_t size)
         bytes_put(&c->rest, data + used, size - used);
     } else if (used == size) {
         bytes_fini(&c->rest);
+    } else if (used > LITTLE_BYTES && size - used < OUTPUT_RECORD_BYTES) {
+        struct bytes little = {.is_secret = c->rest.is_secret};
+        bytes_put(&little, data + used, size - used);
+        bytes_fini(&c->rest);
+        c->rest = little;
     } else if (used > 0) {
         memmove(data, data + used, size - used);
         c->rest.size = size - used;
     }
+}
+
+void
+conn_take_rest(struct conn *c)
+{
+    take(c, NULL, 0);
 }
 
 /* --- Reading --- */
@@ -100,7 +112,7 @@ read_plain(struct conn *c, uint8_t *out, size_t room, const char **ret_end)
         return (size_t)got;
     }
     if (got == 0)
-        *ret_end = "end of stream";
+        *ret_end = END_OF_STREAM;
     else if (errno != EAGAIN && errno != EINTR)
         *ret_end = "read failed";
     return 0;
@@ -125,7 +137,7 @@ read_record(struct conn *c, uint8_t *out, size_t room, const char **ret_end)
         conn_want_write(c, true);
         break;
     case SSL_ERROR_ZERO_RETURN:
-        *ret_end = "end of stream";
+        *ret_end = END_OF_STREAM;
         break;
     default:
         *ret_end = c->pace.is_over ? "too much TLS without data" : "read failed";
@@ -169,6 +181,8 @@ end_of_input(struct conn *c, const char *cause)
 {
     if (c->state >= CONN_FLUSH || c->stream.has_said_all)
         return;
+    if (c->is_stalled && c->rest.size > 0 && strcmp(cause, END_OF_STREAM) == 0)
+        return; /* it is seen again when the rest is taken */
     /* Ours in return, if it costs no waiting; what is queued is lost to it. */
     if (!c->is_blocked && c->ssl != NULL &&
         (SSL_get_shutdown(c->ssl) & SSL_RECEIVED_SHUTDOWN) != 0)
@@ -221,7 +235,7 @@ conn_resume(struct conn *c)
             return;
         end_stall(c);
         if (conn_is_reading(c) && c->rest.size > 0)
-            take(c, NULL, 0);
+            conn_take_rest(c);
     }
     if (conn_is_reading(c) && !c->is_stalled)
         conn_read(c);

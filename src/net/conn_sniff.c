@@ -2,8 +2,8 @@
  *
  * The first byte tells what comes: 0x0D a PROXY header of a node that relays (made with
  * our own key), 0x16 a TLS handshake. All else is nobody we serve, but at a door without
- * TLS. The header is read to its last byte and not further, because OpenSSL reads from
- * the socket itself.
+ * TLS, and but for the header by which its protocol asks for TLS. Headers are read to
+ * their last byte and not further, because OpenSSL reads from the socket itself.
  *
  * A handshake costs a signature, up to a millisecond of this thread. So only a few
  * steps are done in one turn; poll tells of the others again. A thousand clients that
@@ -36,7 +36,7 @@ read_up_to(struct conn *c, size_t size)
         if (got < 0 && errno == EAGAIN)
             return false;
         if (got <= 0) {
-            conn_drop(c, "closed within a PROXY header");
+            conn_drop(c, "closed within a header");
             return false;
         }
         c->rest.size += (size_t)got;
@@ -131,19 +131,36 @@ static void
 begin_plain(struct conn *c)
 {
     conn_advance(c, ADMISSION_ANSWERED);
-    if (conn_open_protocol(c))
-        conn_set_state(c, CONN_STRANGER);
+    if (!conn_open_protocol(c))
+        return;
+    conn_set_state(c, CONN_STRANGER);
+    c->rest.is_secret = true;
+    if (c->rest.size > 0) /* what might have been the header for TLS */
+        conn_take_rest(c);
 }
 
 static void
 begin_tls(struct conn *c)
 {
     conn_advance(c, ADMISSION_HEARD);
-    c->ssl = tls_accept(&c->worker->shared->tls, c->fd, &c->pace);
+    c->ssl =
+        tls_accept(&c->worker->shared->tls, c->fd, &c->pace, c->door->asks_certificate);
     if (c->ssl == NULL)
         conn_drop(c, "out of memory");
     else
         conn_set_state(c, CONN_TLS);
+}
+
+/* The first bytes that a socket is given always fit. */
+static void
+upgrade(struct conn *c, struct slice header)
+{
+    bytes_fini(&c->rest);
+    c->stream.is_plain = false;
+    if (send(c->fd, header.data, header.size, MSG_NOSIGNAL) == (ssize_t)header.size)
+        begin_tls(c);
+    else
+        conn_drop(c, "write failed");
 }
 
 /* Somebody who speaks text without TLS is told so. */
@@ -172,7 +189,7 @@ peek(struct conn *c)
 void
 conn_sniff(struct conn *c)
 {
-    int first = c->rest.size > 0 ? '\r' : peek(c);
+    int first = c->rest.size > 0 ? c->rest.data[0] : peek(c);
     if (first == '\r' && c->relay == 0) {
         read_proxy_header(c);
         if (c->relay == 0)
@@ -181,11 +198,19 @@ conn_sniff(struct conn *c)
     }
     if (first < 0)
         return;
-    bool is_wanted = c->door->is_plain || first == TLS_HANDSHAKE_BYTE;
+    struct slice header = c->door->protocol->tls_header;
+    bool may_upgrade = header.size > 0 && first == header.data[0];
+    if (may_upgrade && !read_up_to(c, header.size))
+        return;
+    bool is_upgrade =
+        may_upgrade && memcmp(c->rest.data, header.data, header.size) == 0;
+    bool is_wanted = c->door->is_plain || first == TLS_HANDSHAKE_BYTE || is_upgrade;
     if (!is_wanted)
         refuse_plain(c, (uint8_t)first);
     else if (!may_come(c->worker))
         conn_drop(c, "memory is short");
+    else if (is_upgrade)
+        upgrade(c, header);
     else if (c->door->is_plain)
         begin_plain(c);
     else

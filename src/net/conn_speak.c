@@ -77,8 +77,9 @@ conn_take(struct conn *c, uint8_t *data, size_t size)
     uint64_t since_ms = s->partial.since_ms;
     uint32_t unanswered = s->unanswered_requests;
     size_t used = c->door->protocol->take(s, data, size);
-    if (s->unanswered_requests != unanswered)
-        conn_give_back(c); /* what was long is whole, and counts as a request */
+    if (s->partial.most_bytes == 0 ||
+        (s->unanswered_requests != unanswered && !s->partial.goes_on))
+        conn_give_back(c); /* what was long is given up, or counts as a request */
     act_on(c, start);
     if (s->partial.since_ms != since_ms && conn_is_reading(c))
         conn_set_deadline(c);
@@ -209,9 +210,16 @@ log_out(struct stream *s, struct login *login)
     worker_send(c->worker, &login->account.parcel);
 }
 
+static struct slice
+peer_name(struct stream *s)
+{
+    const struct conn *c = CONTAINER_OF(s, struct conn, stream);
+    return c->ssl == NULL ? slice_of(NULL, 0) : tls_client_name(c->ssl);
+}
+
 const struct stream_calls *
 conn_calls(void)
 {
-    static const struct stream_calls calls = {find_queue, log_in, log_out};
+    static const struct stream_calls calls = {find_queue, log_in, log_out, peer_name};
     return &calls;
 }

@@ -304,6 +304,8 @@ conn_report_closed(struct conn *c)
     if (c->has_slot)
         atomic_fetch_sub(&c->queue->connections, 1);
     c->has_slot = false;
+    while (!list_is_empty(&c->logins) && output_count_next(&c->stream.out) != NULL)
+        ; /* what left just before a write failed */
     struct list_node *node;
     while ((node = list_pop_front(&c->logins)) != NULL)
         worker_send(c->worker,

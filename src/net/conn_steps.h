@@ -18,11 +18,11 @@ void conn_handshake(struct conn *c);
 /* --- conn_read.c --- */
 
 void conn_read(struct conn *c);
+void conn_take_rest(struct conn *c); /* what was read, and not yet taken */
 /* For those of the worker's ready list: ends a stall if enough has drained, then what
  * was read but not taken, what TLS holds, and the socket. */
 void conn_resume(struct conn *c);
-/* FLUSH, LINGER. */
-void conn_discard(struct conn *c);
+void conn_discard(struct conn *c); /* FLUSH, LINGER */
 
 /* --- conn_speak.c --- */
 

@@ -170,7 +170,8 @@ conn_flush(struct conn *c)
     }
     if (c->is_stalled && conn_is_drained(c))
         conn_mark_ready(c);
-    if (c->backlog.parcels.first != NULL && !conn_is_clogged(c))
+    if ((c->backlog.parcels.first != NULL || c->stream.wants_room) &&
+        !conn_is_clogged(c))
         conn_mark_drained(c);
 }
 

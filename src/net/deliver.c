@@ -100,6 +100,8 @@ must_wait(const struct conn *c, const struct parcel *parcel)
 {
     if (parcel->kind == PARCEL_PROBE || parcel->kind == PARCEL_CLOSE)
         return false; /* they are for those that take nothing */
+    if (c->door->protocol->keeps_deliveries)
+        return false;
     return c->backlog.parcels.first != NULL ||
            (conn_is_clogged(c) && has_body(parcel)) ||
            (is_long(parcel) && deliver_is_enough(c->worker));
@@ -143,6 +145,10 @@ deliver_backlog(struct conn *c)
 {
     while (c->backlog.parcels.first != NULL && !conn_is_clogged(c)) {
         deliver(c, take_off(c)); /* one that ends the connection frees the rest */
+    }
+    if (c->stream.wants_room && !conn_is_clogged(c)) {
+        c->stream.due_ms = 0;
+        conn_turn(c);
     }
     conn_weigh(c);
 }

@@ -52,8 +52,9 @@ struct net_door {
      * comes to the door of that name here. The first door's is "". */
     const char *name;
     const struct protocol *protocol;
-    const void *options; /* the protocol's, see thread_new() */
-    bool is_plain;       /* without TLS, also on the way from another node */
+    const void *options;   /* the protocol's, see thread_new() */
+    bool is_plain;         /* without TLS, also on the way from another node */
+    bool asks_certificate; /* of clients, if there is a client_ca_file; none is fine */
     const char *const *listen_addresses; /* "127.0.0.1:9443", "[::1]:9443" */
     size_t listen_count;
 };
@@ -64,8 +65,9 @@ struct net_options {
     size_t door_count; /* at least 1 */
     const char *cert_file;
     const char *key_file;
-    uint32_t threads;         /* at least 1 */
-    uint64_t max_sockets;     /* descriptors for clients; a relayed one takes two */
+    const char *client_ca_file; /* who signs the certificates of clients, or NULL */
+    uint32_t threads;           /* at least 1 */
+    uint64_t max_sockets;       /* descriptors for clients; a relayed one takes two */
     const uint8_t *relay_key; /* ours, 32 bytes: PROXY headers made with it are good */
     struct net_memory memory;
     struct mailbox *core_box;   /* parcels for the core */

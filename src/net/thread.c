@@ -147,6 +147,9 @@ end_turn(struct worker *w)
     flush_backlogs(w);
     if (atomic_load_explicit(&w->shared->is_memory_short, memory_order_relaxed))
         conn_shed(w, w->share.unread_most / SHORT_PART);
+    else
+        conn_shed(w,
+                  w->share.unread_most); /* what protocols keep grows by reading too */
     conn_call_line(w);
     reap(w);
     worker_publish_counts(w); /* before the core hears of what was counted */

@@ -18,8 +18,9 @@
 #include <string.h>
 #include <time.h>
 
-#define CIPHERS_1_2   "ECDHE+AESGCM:ECDHE+CHACHA20"
-#define SECONDS_A_DAY 86400
+#define CIPHERS_1_2        "ECDHE+AESGCM:ECDHE+CHACHA20"
+#define SECONDS_A_DAY      86400
+#define CLIENT_CHAIN_BYTES 16384
 
 static char *
 copy_text(const char *text)
@@ -96,10 +97,26 @@ blame(struct tls_fault *fault, const char *file, const char *step)
     return false;
 }
 
+/* In a store of its own, so that it has no part in the chain that we show. A session
+ * with a client's certificate is resumed only where it has a context. */
+static bool
+load_authority(SSL_CTX *context, const char *ca_file)
+{
+    static const unsigned char name[] = "holdfast";
+    X509_STORE *store = X509_STORE_new();
+    bool is_good = store != NULL && X509_STORE_load_file(store, ca_file) == 1 &&
+                   SSL_CTX_set1_verify_cert_store(context, store) == 1 &&
+                   SSL_CTX_set_session_id_context(context, name, sizeof name) == 1;
+    X509_STORE_free(store);
+    SSL_CTX_set_max_cert_list(context, CLIENT_CHAIN_BYTES);
+    return is_good;
+}
+
 static bool
 load_files(SSL_CTX *context,
            const char *cert_file,
            const char *key_file,
+           const char *ca_file,
            struct tls_fault *ret_fault)
 {
     ERR_clear_error();
@@ -109,16 +126,21 @@ load_files(SSL_CTX *context,
         return blame(ret_fault, key_file, "key");
     if (SSL_CTX_check_private_key(context) != 1)
         return blame(ret_fault, key_file, "pair");
+    if (ca_file != NULL && !load_authority(context, ca_file))
+        return blame(ret_fault, ca_file, "authority");
     return true;
 }
 
 enum status
-tls_check(const char *cert_file, const char *key_file, struct tls_fault *ret_fault)
+tls_check(const char *cert_file,
+          const char *key_file,
+          const char *ca_file,
+          struct tls_fault *ret_fault)
 {
     SSL_CTX *context = make_context();
     *ret_fault = (struct tls_fault){.step = "certificate", .reason = "out of memory"};
     bool is_good =
-        context != NULL && load_files(context, cert_file, key_file, ret_fault);
+        context != NULL && load_files(context, cert_file, key_file, ca_file, ret_fault);
     SSL_CTX_free(context);
     return is_good ? ST_OK : ST_INVALID;
 }
@@ -147,7 +169,7 @@ load(const struct tls *t, bool need_dates, uint64_t *ret_expires)
     if (context == NULL)
         return NULL;
     struct tls_fault fault;
-    bool is_good = load_files(context, t->cert_file, t->key_file, &fault);
+    bool is_good = load_files(context, t->cert_file, t->key_file, t->ca_file, &fault);
     if (!is_good) {
         log_refusal(fault.file, fault.step, fault.reason);
     } else {
@@ -163,12 +185,16 @@ load(const struct tls *t, bool need_dates, uint64_t *ret_expires)
 }
 
 enum status
-tls_init(struct tls *t, const char *cert_file, const char *key_file)
+tls_init(struct tls *t,
+         const char *cert_file,
+         const char *key_file,
+         const char *ca_file)
 {
     int result = pthread_mutex_init(&t->lock, NULL);
     assert(result == 0);
     t->cert_file = copy_text(cert_file);
     t->key_file = copy_text(key_file);
+    t->ca_file = ca_file == NULL ? NULL : copy_text(ca_file);
     uint64_t expires = 0;
     t->context = load(t, false, &expires);
     atomic_init(&t->expires_secs, expires);
@@ -184,6 +210,7 @@ tls_fini(struct tls *t)
     SSL_CTX_free(t->context);
     mem_free(t->cert_file);
     mem_free(t->key_file);
+    mem_free(t->ca_file);
     (void)pthread_mutex_destroy(&t->lock);
 }
 
@@ -206,7 +233,7 @@ tls_reload(struct tls *t)
 }
 
 SSL *
-tls_accept(struct tls *t, int fd, struct tls_pace *pace)
+tls_accept(struct tls *t, int fd, struct tls_pace *pace, bool asks_certificate)
 {
     ERR_clear_error();
     (void)pthread_mutex_lock(&t->lock);
@@ -219,6 +246,23 @@ tls_accept(struct tls *t, int fd, struct tls_pace *pace)
         return NULL;
     }
     SSL_set_accept_state(ssl);
+    if (asks_certificate && t->ca_file != NULL)
+        SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);
     tls_pace_watch(pace, ssl);
     return ssl;
+}
+
+struct slice
+tls_client_name(const SSL *ssl)
+{
+    const X509 *cert = SSL_get0_peer_certificate(ssl);
+    if (cert == NULL || SSL_get_verify_result(ssl) != X509_V_OK)
+        return slice_of(NULL, 0);
+    const X509_NAME *subject = X509_get_subject_name(cert);
+    int at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
+    if (at < 0 || X509_NAME_get_index_by_NID(subject, NID_commonName, at) >= 0)
+        return slice_of(NULL, 0);
+    const ASN1_STRING *name =
+        X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at));
+    return slice_of(ASN1_STRING_get0_data(name), (size_t)ASN1_STRING_length(name));
 }

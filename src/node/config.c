@@ -65,6 +65,12 @@ static const struct key KEYS[] = {
      true},
     LISTEN_KEY("pull-listen", pull_listen, false),
     LISTEN_KEY("pull-tls-listen", pull_tls_listen, false),
+    LISTEN_KEY("amqp-listen", amqp_listen, false),
+    LISTEN_KEY("amqp-login-listen", amqp_login_listen, false),
+    LISTEN_KEY("amqp-tls-listen", amqp_tls_listen, false),
+    TEXT_KEY("amqp-client-ca", amqp_client_ca, false),
+    NUMBER_KEY("amqp-idle-secs", amqp_idle_secs, 1, 86400, false),
+    {"auto-create", KEY_SWITCH, offsetof(struct config, auto_create), 0, 0, false},
     {"allow-plain", KEY_SWITCH, offsetof(struct config, allow_plain), 0, 0, false},
     TEXT_KEY("pull-cors-origin", pull_cors_origin, false),
     TEXT_KEY("http-listen", http_listen, false),
@@ -400,6 +406,8 @@ config_read(const char *path,
     c->heartbeat_ms = 100;
     c->recovery_grace_secs = 30;
     c->drain_secs = 5;
+    c->amqp_idle_secs = 60;
+    c->auto_create = true;
     c->log_level = LOG_INFO;
     enum status st = parse_file(f, c, error, error_size);
     (void)fclose(f);

@@ -28,6 +28,12 @@ struct config {
     char *client_advertise;           /* default: the first client-listen */
     struct config_listen pull_listen; /* without TLS: of loopback, or allow_plain */
     struct config_listen pull_tls_listen;
+    struct config_listen amqp_listen;       /* without TLS, and without a login */
+    struct config_listen amqp_login_listen; /* without TLS */
+    struct config_listen amqp_tls_listen;
+    char *amqp_client_ca; /* NULL: clients are asked for no certificate */
+    uint64_t amqp_idle_secs;
+    bool auto_create;
     bool allow_plain;
     char *pull_cors_origin; /* empty: off */
     char *cluster_listen;

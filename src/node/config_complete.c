@@ -66,16 +66,30 @@ is_loopback(const char *text)
 static enum status
 check_plain(const struct config *c, char *error, size_t error_size)
 {
-    const struct config_listen *l = &c->pull_listen;
-    for (size_t i = 0; i < l->count && !c->allow_plain; i++)
-        if (!is_loopback(l->addresses[i])) {
+    const struct {
+        const struct config_listen *listen;
+        const char *key;
+        const char *instead;
+        unsigned port;
+    } plain[] = {
+        {&c->pull_listen, "pull-listen", "pull-tls-listen", 9503},
+        {&c->amqp_listen, "amqp-listen", "amqp-tls-listen", 5672},
+        {&c->amqp_login_listen, "amqp-login-listen", "amqp-tls-listen", 5672},
+    };
+    for (size_t k = 0; k < sizeof plain / sizeof plain[0] && !c->allow_plain; k++) {
+        for (size_t i = 0; i < plain[k].listen->count; i++) {
+            const char *address = plain[k].listen->addresses[i];
+            if (is_loopback(address))
+                continue;
             (void)snprintf(error, error_size,
-                           "%s: pull-listen: %s: without TLS only an address of this "
-                           "machine alone will do, as in 127.0.0.1:9503: use "
-                           "pull-tls-listen, or say allow-plain = yes",
-                           c->file, l->addresses[i]);
+                           "%s: %s: %s: without TLS only an address of this "
+                           "machine alone will do, as in 127.0.0.1:%u: use "
+                           "%s, or say allow-plain = yes",
+                           c->file, plain[k].key, address, plain[k].port,
+                           plain[k].instead);
             return ST_INVALID;
         }
+    }
     return ST_OK;
 }
 

@@ -45,8 +45,10 @@ check_client_files(const struct config *c)
     is_good = is_readable(c, "client-key", c->client_key) && is_good;
     if (!is_good)
         return false;
-    if (tls_check(c->client_cert, c->client_key, &fault) == ST_OK)
+    if (tls_check(c->client_cert, c->client_key, c->amqp_client_ca, &fault) == ST_OK)
         return true;
+    if (fault.file != NULL && fault.file == c->amqp_client_ca)
+        return complain(c, "amqp-client-ca", fault.file, fault.reason);
     bool is_key = fault.file == c->client_key;
     return complain(c, is_key ? "client-key" : "client-cert",
                     is_key ? c->client_key : c->client_cert,

@@ -11,7 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define PLACES_MAX      (3 * CONFIG_LISTEN_MAX + 2 * OF_ONE_NAME_MAX)
+#define PLACES_MAX      (6 * CONFIG_LISTEN_MAX + 2 * OF_ONE_NAME_MAX)
 #define OF_ONE_NAME_MAX 8
 
 /* One socket that a start would open. */
@@ -204,6 +204,9 @@ config_listen_check(const struct config *c)
     add_all(&p, "client-listen", &c->client_listen);
     add_all(&p, "pull-listen", &c->pull_listen);
     add_all(&p, "pull-tls-listen", &c->pull_tls_listen);
+    add_all(&p, "amqp-listen", &c->amqp_listen);
+    add_all(&p, "amqp-login-listen", &c->amqp_login_listen);
+    add_all(&p, "amqp-tls-listen", &c->amqp_tls_listen);
     add_cluster(&p, c->cluster_listen);
     add_plain(&p, "http-listen", c->http_listen);
     check_ports(&p);

@@ -50,6 +50,33 @@ add(struct doors *d, struct net_door door, const struct config_listen *listen)
     d->items[d->count++] = door;
 }
 
+static void
+add_amqp(struct doors *d, struct node *n)
+{
+    const struct config *c = n->config;
+    d->amqp = (struct amqp_options){
+        .may_create = c->auto_create,
+        .idle_ms = (uint32_t)(1000 * c->amqp_idle_secs),
+        .wall_ms_cb = wall_ms_cb,
+        .keys_cb = keyring_get,
+        .context = &n->keyring,
+    };
+    d->amqp_login = d->amqp;
+    d->amqp_login.needs_login = true;
+    struct net_door door = {.name = "amqp",
+                            .protocol = amqp_protocol(),
+                            .options = &d->amqp,
+                            .is_plain = true,
+                            .asks_certificate = true};
+    add(d, door, &c->amqp_listen);
+    door.name = "amqp-login";
+    door.options = &d->amqp_login;
+    add(d, door, &c->amqp_login_listen);
+    door.name = "amqp-tls";
+    door.is_plain = false;
+    add(d, door, &c->amqp_tls_listen);
+}
+
 void
 doors_init(struct doors *d, struct node *n)
 {
@@ -74,4 +101,5 @@ doors_init(struct doors *d, struct node *n)
     add(d, websocket, &c->client_listen);
     add(d, pull, &c->pull_listen);
     add(d, pull_tls, &c->pull_tls_listen);
+    add_amqp(d, n);
 }

@@ -3,10 +3,11 @@
 #define HF_SERVER_DOORS_H
 
 #include "node/node.h"
+#include "protocol/amqp/door.h"
 #include "protocol/http/door.h"
 #include "protocol/websocket/door.h"
 
-#define DOORS_MAX 3
+#define DOORS_MAX 6
 
 struct doors {
     struct net_door items[DOORS_MAX]; /* for net_open() */
@@ -14,6 +15,8 @@ struct doors {
     struct websocket_options websocket;
     struct http_options pull;
     struct http_options pull_tls;
+    struct amqp_options amqp;
+    struct amqp_options amqp_login; /* with TLS too */
 };
 
 /* Those that the node's configuration opens. It points into itself: not to be copied. */

@@ -319,6 +319,7 @@ open_net(struct node *n)
         .door_count = doors.count,
         .cert_file = c->client_cert,
         .key_file = c->client_key,
+        .client_ca_file = c->amqp_client_ca,
         .threads = node_network_threads(n),
         .max_sockets = most_sockets(n),
         .relay_key = cluster_relay_key(n->cluster),

@@ -29,6 +29,12 @@ enum farewell {
 
 struct protocol {
     const char *name;
+    /* A client that begins with these bytes is sent the same, and then TLS begins, at any
+     * of the protocol's doors. Empty: there are none. */
+    struct slice tls_header;
+    /* It is given deliveries also while the socket takes nothing, and keeps them until
+     * there is room: see stream.wants_room. */
+    bool keeps_deliveries;
 
     /* Makes what the connections of one network thread share, for stream.tools: a
      * parser, buffers. options: as given to net_open(), for the time of the call; the

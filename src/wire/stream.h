@@ -42,6 +42,9 @@ struct stream_calls {
     /* That client has ended, and the connection goes on. (When the connection ends, all
      * its clients do.) */
     void (*log_out)(struct stream *s, struct login *login);
+    /* The common name in the client's certificate, which was verified; empty: it has
+     * shown none. Borrowed for the time of the protocol's call. */
+    struct slice (*peer_name)(struct stream *s);
 };
 
 /* What all connections of a thread share in a turn. */
@@ -58,6 +61,7 @@ struct stream {
     bool is_busy;  /* takes nothing until it is done with what it has */
     /* What comes now does not count: a reply that is due will end the connection. */
     bool has_said_all;
+    bool wants_room; /* turn() is to be called when the socket has taken the output */
     /* When turn() is to be called, at the end of that turn; UINT64_MAX: never. */
     uint64_t due_ms;
     /* A message that has begun and is not whole. Without what take() left. */
@@ -65,8 +69,9 @@ struct stream {
         uint64_t since_ms; /* 0: there is none */
         size_t most_bytes; /* as long as it can become */
         size_t held_bytes; /* in memory, also between messages */
+        bool goes_on;      /* the requests of this take() came between its parts */
     } partial;
-    size_t kept_bytes; /* in memory: what it was given and has not written yet */
+    size_t kept_bytes; /* in memory beside that; who keeps most goes when it is short */
 
     /* --- The sockets write, the protocol reads it --- */
     const struct stream_calls *calls;

@@ -58,7 +58,7 @@ test("a node's memory has no password, neither of those it made nor of those it 
 });
 
 test("garbage on every port leaves the node at work", async () => {
-  const places = ["client-listen", "pull-listen", "pull-tls-listen", "cluster-listen"].map(port).map((p) => ({ host: "127.0.0.1", port: p }));
+  const places = ["client-listen", "pull-listen", "pull-tls-listen", "amqp-listen", "amqp-login-listen", "amqp-tls-listen", "cluster-listen"].map(port).map((p) => ({ host: "127.0.0.1", port: p }));
   places.push({ path: cluster.info.nodes[0].socket });
   const loads = [
     Buffer.alloc(0), Buffer.from("GET / HTTP/1.1\r\n\r\n"), Buffer.from("\r\n\r\n\0\r\nQUIT\n"), Buffer.from('{"argv":[]}\n'), Buffer.from('{"argv":["cluster",7]}\n'),

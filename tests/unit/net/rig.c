@@ -173,8 +173,8 @@ open_net(struct rig *r, const struct rig_options *options)
     const struct websocket_options websocket = {
         "demo", "", OR_DEFAULT(options->allowed_origins, ""), {"self-hosted", "local"}};
     const struct net_door doors[] = {
-        {"", websocket_protocol(), &websocket, false, addresses, 1},
-        {"line", line_protocol(), NULL, true, addresses, 1},
+        {"", websocket_protocol(), &websocket, false, false, addresses, 1},
+        {"line", line_protocol(), NULL, true, false, addresses, 1},
     };
     struct net_options net = {
         .node = options->node == 0 ? 1 : options->node,

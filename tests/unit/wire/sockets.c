@@ -36,10 +36,16 @@ log_out(struct stream *s, struct login *login)
     sockets_of(s)->logins--;
 }
 
+static struct slice
+peer_name(struct stream *s)
+{
+    return sockets_of(s)->peer_name;
+}
+
 void
 sockets_open(struct sockets *s, const struct protocol *protocol, const void *options)
 {
-    static const struct stream_calls calls = {find_queue, log_in, log_out};
+    static const struct stream_calls calls = {find_queue, log_in, log_out, peer_name};
     memset(s, 0, sizeof(*s));
     s->protocol = protocol;
     s->turn.now_ms = 1000;

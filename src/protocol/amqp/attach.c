@@ -1,0 +1,248 @@
+/* Attach: a link to queues/NAME begins (sections 2.6.3, 2.7.3, 3.5).
+ *
+ * The answer waits for the broker, which may have to make the queue. A refusal is an
+ * answer without our end of the link, and then a detach that says why.
+ *
+ * Nothing of a link outlives it, so our answer never has an unsettled map: by section
+ * 3.4.6 a client that resumes sends again what it has not seen settled. */
+#include "protocol/amqp/inside.h"
+
+#include <string.h>
+
+#define PREFIX "queues/"
+
+#define SEND_UNSETTLED 0
+#define SEND_SETTLED   1
+#define RECEIVE_FIRST  0
+
+struct attach {
+    struct amqp_value name;
+    uint32_t handle;
+    bool is_producer;
+    uint32_t send_mode;
+    uint32_t receive_mode;
+    struct amqp_value ours;   /* a producer's target, a consumer's source */
+    struct amqp_value theirs; /* the other one */
+    uint32_t delivery_count;
+    uint64_t max_message_bytes;
+};
+
+/* Gives the fields' cursor, which says whether one was bad. */
+static struct amqp_fields
+read_attach(const struct amqp_value *performative, struct attach *ret)
+{
+    struct amqp_fields f = amqp_fields_of(performative);
+    ret->name = amqp_next(&f);
+    ret->handle = amqp_need_uint(&f);
+    ret->is_producer = !amqp_next_bool(&f);
+    ret->send_mode = amqp_next_uint(&f, SEND_UNSETTLED);
+    ret->receive_mode = amqp_next_uint(&f, RECEIVE_FIRST);
+    struct amqp_value source = amqp_next_of(&f, AMQP_LIST);
+    struct amqp_value target = amqp_next_of(&f, AMQP_LIST);
+    ret->ours = ret->is_producer ? target : source;
+    ret->theirs = ret->is_producer ? source : target;
+    amqp_skip(&f, 2); /* unsettled, incomplete-unsettled */
+    ret->delivery_count = amqp_next_uint(&f, 0);
+    ret->max_message_bytes = amqp_next_of(&f, AMQP_UNSIGNED).number;
+    f.is_bad = f.is_bad || ret->name.type != AMQP_STRING;
+    return f;
+}
+
+/* --- The answer --- */
+
+/* Only what is true of a queue, whatever the client wished for. */
+static void
+put_our_end(struct bytes *out,
+            const struct amqp_link *link,
+            const struct attach *attach)
+{
+    struct amqp_fields f = amqp_fields_of(&attach->ours);
+    size_t list = amqp_begin_list(out, link->is_producer ? AMQP_TARGET : AMQP_SOURCE);
+    amqp_put_string(out, amqp_next(&f).data); /* address */
+    if (!link->is_producer) {
+        amqp_put_nulls(out, 5);
+        amqp_put_symbol(out, "move"); /* distribution-mode */
+    }
+    amqp_end(out, list, link->is_producer ? 1 : 7);
+}
+
+static void
+answer(struct amqp *a,
+       struct amqp_link *link,
+       const struct attach *attach,
+       struct amqp_error error)
+{
+    struct amqp_frame f = amqp_frame_begin(a, link->session, AMQP_ATTACH);
+    amqp_put_value(f.out, &attach->name);
+    amqp_put_uint(f.out, attach->handle);
+    amqp_put_bool(f.out, link->is_producer); /* our role is receiver */
+    amqp_put_ubyte(f.out, link->is_presettled ? SEND_SETTLED : SEND_UNSETTLED);
+    amqp_put_ubyte(f.out, RECEIVE_FIRST);
+    if (link->is_producer)
+        amqp_put_value(f.out, &attach->theirs);
+    if (error.condition == NULL)
+        put_our_end(f.out, link, attach);
+    else
+        amqp_put_nulls(f.out, 1);
+    if (link->is_producer) {
+        amqp_put_nulls(f.out, 3);
+        amqp_put_ulong(f.out, link->max_message_bytes);
+    } else {
+        amqp_put_value(f.out, &attach->theirs);
+        amqp_put_nulls(f.out, 2);
+        amqp_put_uint(f.out, 0); /* initial-delivery-count */
+    }
+    amqp_frame_end(&f, link->is_producer ? 11 : 10);
+    if (f.out->size - f.begin > a->max_frame_bytes) {
+        f.out->size = f.begin;
+        amqp_close(
+            a, ENDING_REFUSED,
+            AMQP_BECAUSE(
+                "frame-size-too-small",
+                "The answer to an attach does not fit the client's max-frame-size."));
+    }
+    if (error.condition != NULL)
+        amqp_link_fail(a, link, error);
+}
+
+void
+amqp_attach_answered(struct amqp *a, struct amqp_link *link, const struct reply *reply)
+{
+    struct slice kept = blob_slice(link->attach);
+    struct amqp_value performative;
+    struct attach attach;
+    (void)!amqp_read(&kept, &performative); /* it was read before */
+    (void)read_attach(&performative, &attach);
+    if (link->is_producer)
+        link->max_message_bytes = reply->number;
+    answer(a, link, &attach, reply->code == 0 ? AMQP_FINE : amqp_error_of(reply->code));
+    amqp_link_forget_attach(a, link);
+    if (a->stream->ending != ENDING_NONE || amqp_link_has_failed(link))
+        return;
+    if (link->is_producer)
+        amqp_grant_credit(a, link);
+    else if (link->owes_echo)
+        amqp_say_flow(a, link->session, link);
+}
+
+/* --- The question --- */
+
+static struct amqp_error
+read_address(struct slice address, struct amqp_link *link)
+{
+    if (!slice_begins_with(address, PREFIX) || address.size == strlen(PREFIX))
+        return AMQP_BECAUSE("not-found",
+                            "An address is " PREFIX " and the name of a queue.");
+    struct slice name =
+        slice_of(address.data + strlen(PREFIX), address.size - strlen(PREFIX));
+    if (name.size > LIMIT_QUEUE_NAME_BYTES || memchr(name.data, 0, name.size) != NULL)
+        return amqp_error_of(FAILURE_NAME);
+    memcpy(link->queue, name.data, name.size);
+    return AMQP_FINE;
+}
+
+/* Finds the link's queue, or what is asked for that queues do not have. */
+static struct amqp_error
+read_our_end(const struct attach *attach, struct amqp_link *link)
+{
+    struct amqp_fields f = amqp_fields_of(&attach->ours);
+    if (attach->ours.descriptor == AMQP_COORDINATOR)
+        return AMQP_BECAUSE("not-implemented", "There are no transactions.");
+    if (attach->receive_mode != RECEIVE_FIRST)
+        return AMQP_BECAUSE("not-implemented", "The only rcv-settle-mode is first.");
+    struct amqp_value address = amqp_next(&f);
+    amqp_skip(&f, 3); /* durable, expiry-policy, timeout */
+    if (amqp_next_bool(&f))
+        return AMQP_BECAUSE("not-implemented", "There are no dynamic nodes.");
+    if (!link->is_producer) {
+        amqp_skip(&f, 1); /* dynamic-node-properties */
+        struct amqp_value mode = amqp_next(&f);
+        if (mode.type != AMQP_NULL && !amqp_is_text(&mode, "move"))
+            return AMQP_BECAUSE("invalid-field",
+                                "The distribution-mode of a queue is move.");
+        if (amqp_next_of(&f, AMQP_MAP).number > 0)
+            return AMQP_BECAUSE("not-implemented",
+                                "Queues have no filters or selectors.");
+    }
+    if (f.is_bad)
+        return AMQP_BECAUSE("decode-error", "The source or target is malformed.");
+    return read_address(address.data, link);
+}
+
+struct amqp_error
+amqp_check_right(const struct amqp *a, const struct amqp_link *link)
+{
+    if (a->identity.id_size == 0)
+        return AMQP_FINE;
+    const struct access_key *key =
+        access_key_find(a->tools->keys, slice_of(a->identity.id, a->identity.id_size));
+    uint8_t rights = key == NULL ? 0 : access_rights(key, slice_from_text(link->queue));
+    if ((rights & (link->is_producer ? ACCESS_PUBLISH : ACCESS_CONSUME)) != 0)
+        return AMQP_FINE;
+    return AMQP_BECAUSE("unauthorized-access",
+                        link->is_producer
+                            ? "The access key may not publish to this queue."
+                            : "The access key may not consume this queue.");
+}
+
+static void
+ask_broker(struct amqp *a, struct amqp_link *link, struct slice performative)
+{
+    struct request *r = amqp_link_ask(a, link, PARCEL_LOGIN, slice_of(NULL, 0), 0);
+    if (r == NULL)
+        return;
+    struct link_fields *fields = &r->login->link;
+    r->login->role = link->is_producer ? ROLE_PUBLISHER : ROLE_SUBSCRIBER;
+    fields->name_size = (uint8_t)strlen(link->queue);
+    memcpy(fields->name, link->queue, fields->name_size);
+    fields->may_create = a->tools->options.may_create;
+    fields->is_taking = link->is_presettled;
+    link->attach = blob_copy(performative);
+    a->weight_bytes += performative.size;
+}
+
+static struct amqp_error
+check_handle(const struct amqp *a, const struct amqp_session *session, uint32_t handle)
+{
+    if (handle >= LIMIT_AMQP_LINKS)
+        return AMQP_BECAUSE("connection:framing-error",
+                            "A handle is above handle-max.");
+    if (amqp_index_find(&session->links, handle) != NULL)
+        return AMQP_BECAUSE("session:handle-in-use", "Another link has this handle.");
+    if (a->links.count == LIMIT_AMQP_LINKS)
+        return AMQP_BECAUSE("resource-limit-exceeded",
+                            "The connection has too many links.");
+    return AMQP_FINE;
+}
+
+void
+amqp_on_attach(struct amqp *a,
+               struct amqp_session *session,
+               const struct amqp_value *performative)
+{
+    struct attach attach;
+    struct amqp_fields f = read_attach(performative, &attach);
+    if (!amqp_check_fields(a, &f))
+        return;
+    struct amqp_error error = check_handle(a, session, attach.handle);
+    if (error.condition != NULL) {
+        amqp_close(a, ENDING_REFUSED, error);
+        return;
+    }
+    struct amqp_link *link = amqp_link_new(a, session, attach.handle);
+    if (link == NULL)
+        return;
+    link->is_producer = attach.is_producer;
+    link->is_presettled = attach.send_mode == SEND_SETTLED;
+    if (link->is_producer)
+        link->delivery_count = attach.delivery_count;
+    else
+        link->max_message_bytes = attach.max_message_bytes;
+    error = read_our_end(&attach, link);
+    if (error.condition == NULL)
+        error = amqp_check_right(a, link);
+    if (error.condition == NULL)
+        ask_broker(a, link, performative->whole);
+    else
+        answer(a, link, &attach, error);
+}

@@ -1,0 +1,253 @@
+/* Consumers: from the broker's deliveries to transfers (sections 2.5.6, 2.6.7, 2.6.14).
+ *
+ * A delivery waits at its link as a parcel, which shares the body with the queue. It
+ * becomes frames at the end of a turn, as far as the link's credit, the session's window
+ * and the room in the output allow. The broker knows the credit too, but the client may
+ * take it back while deliveries are on their way here: these go back unseen. */
+#include "protocol/amqp/inside.h"
+
+#include "base/mem.h"
+#include "protocol/amqp/message.h"
+
+/* Of a frame without its payload, at most. */
+#define TRANSFER_HEAD_BYTES (56 + AMQP_HEADER_BYTES)
+
+static struct delivery *
+first_waiting(const struct amqp_link *link)
+{
+    struct list_node *node = list_first(&link->waiting);
+    return node == NULL ? NULL : CONTAINER_OF(node, struct delivery, parcel.in_queue);
+}
+
+/* The broker hears that it has left, when all that is in the output has. */
+static void
+count_as_sent(struct amqp *a, struct amqp_link *link, const struct delivery *d)
+{
+    if (output_begin_delivery(&a->stream->out) == NULL)
+        a->stream->ending = ENDING_NO_MEMORY;
+    else
+        output_end_delivery(&a->stream->out, link->login, d->charge_bytes);
+}
+
+/* One that waits is not sent after all. */
+static void
+pass_over(struct amqp *a, struct amqp_link *link, struct delivery *d)
+{
+    amqp_link_unqueue(a, link, d);
+    count_as_sent(a, link, d);
+    parcel_free(&d->parcel);
+    amqp_mark_due(a, link->session);
+}
+
+/* --- Credit --- */
+
+static void
+give_back_waiting(struct amqp *a, struct amqp_link *link)
+{
+    struct delivery *d;
+    while ((d = first_waiting(link)) != NULL) {
+        struct request *r = amqp_link_ask(a, link, PARCEL_SETTLE, slice_of(NULL, 0), 0);
+        if (r == NULL)
+            return;
+        r->settle = (struct settle_fields){
+            .id = d->id, .has_id = true, .outcome = OUTCOME_UNSEEN};
+        pass_over(a, link, d);
+    }
+}
+
+static void
+end_drain(struct amqp *a, struct amqp_link *link)
+{
+    link->delivery_count += link->credit;
+    link->credit = 0;
+    amqp_say_flow(a, link->session, link);
+    link->is_draining = link->is_drained = false;
+}
+
+/* Its credit has changed, or what waits. What is presettled cannot go back: it is no
+ * longer in the queue, and waits here for credit. */
+static void
+update(struct amqp *a, struct amqp_link *link)
+{
+    struct amqp_session *session = link->session;
+    if (link->credit == 0 && !link->is_presettled)
+        give_back_waiting(a, link);
+    if (link->credit > 0 && !list_is_empty(&link->waiting)) {
+        if (!list_is_linked(&link->in_ready))
+            list_push_back(&session->ready, &link->in_ready);
+        amqp_mark_due(a, session);
+        return;
+    }
+    if (list_is_linked(&link->in_ready))
+        list_remove(&link->in_ready);
+    if (link->is_drained && session->sending.link != link)
+        end_drain(a, link);
+}
+
+void
+amqp_set_credit(struct amqp *a, struct amqp_link *link, uint32_t credit, bool is_drain)
+{
+    struct credit_fields now = {link->handled + credit, is_drain ? ++a->last_drain : 0};
+    link->credit = credit;
+    link->is_draining = is_drain;
+    link->is_drained = false;
+    if (now.limit != link->told.limit || now.drain != link->told.drain) {
+        struct request *r =
+            amqp_link_ask(a, link, PARCEL_CAPACITY, slice_of(NULL, 0), 0);
+        if (r != NULL)
+            r->credit = link->told = now;
+    }
+    update(a, link);
+}
+
+/* --- From the broker --- */
+
+void
+amqp_deliver(struct amqp *a, struct amqp_link *link, struct delivery *d)
+{
+    list_push_back(&link->waiting, &d->parcel.in_queue);
+    if (link->is_presettled)
+        a->weight_bytes += d->charge_bytes;
+    update(a, link);
+}
+
+void
+amqp_drained(struct amqp *a, struct amqp_link *link, uint64_t drain)
+{
+    link->is_drained = drain == link->told.drain; /* else a later flow counts */
+    update(a, link);
+}
+
+/* The body that is being sent is in memory for this connection alone. */
+static void
+weigh_sending(struct amqp *a, struct amqp_sending *sending)
+{
+    a->weight_bytes += sending->delivery->body->size - sending->weight_bytes;
+    sending->weight_bytes = sending->delivery->body->size;
+}
+
+/* So a link never keeps more than the broker lets it hold. */
+void
+amqp_withdraw(struct amqp *a, struct amqp_link *link, const struct uuid *message)
+{
+    struct amqp_sending *sending = &link->session->sending;
+    bool is_sending =
+        sending->link == link && uuid_compare(&sending->delivery->id, message) == 0;
+    if (is_sending)
+        weigh_sending(a, sending);
+    LIST_FOREACH (node, &link->unsettled) {
+        struct amqp_unsettled *u = CONTAINER_OF(node, struct amqp_unsettled, in_link);
+        if (uuid_compare(&u->message, message) != 0)
+            continue;
+        amqp_settle(a, link, (uint32_t)u->in_session.number, 0);
+        amqp_unsettled_free(u);
+        return;
+    }
+    LIST_FOREACH (node, &link->waiting) {
+        struct delivery *d = CONTAINER_OF(node, struct delivery, parcel.in_queue);
+        if (uuid_compare(&d->id, message) != 0)
+            continue;
+        pass_over(a, link, d);
+        amqp_set_credit(a, link, link->credit, link->is_draining); /* it used none */
+        return;
+    }
+}
+
+/* --- To the client --- */
+
+/* The next frame of what the session is sending. header: in the first one, else NULL. */
+static void
+say_transfer(struct amqp *a,
+             struct amqp_session *session,
+             const struct amqp_header *header)
+{
+    struct amqp_sending *sending = &session->sending;
+    struct amqp_link *link = sending->link;
+    size_t room = a->max_frame_bytes - TRANSFER_HEAD_BYTES;
+    bool has_more = sending->rest.size > room;
+    size_t size = has_more ? room : sending->rest.size;
+    struct amqp_frame f = amqp_frame_begin(a, session, AMQP_TRANSFER);
+    amqp_put_uint(f.out, (uint32_t)link->in_session.number);
+    amqp_put_uint(f.out, (uint32_t)(session->next_delivery - 1));
+    amqp_put_binary(f.out, slice_of(sending->delivery->id.b, UUID_SIZE)); /* the tag */
+    amqp_put_uint(f.out, 0); /* message-format */
+    amqp_put_bool(f.out, link->is_presettled);
+    amqp_put_bool(f.out, has_more);
+    amqp_frame_end(&f, 6);
+    if (header != NULL)
+        amqp_put_header(f.out, header, sending->delivery->deliveries);
+    bytes_put(f.out, sending->rest.data, size);
+    amqp_frame_extend(&f);
+    sending->rest = slice_of(sending->rest.data + size, sending->rest.size - size);
+    session->next_outgoing++;
+    session->remote_window--;
+    if (has_more)
+        return;
+    count_as_sent(a, link, sending->delivery);
+    amqp_sending_fini(a, sending);
+    update(a, link);
+}
+
+/* False: no memory. */
+static bool
+await_outcome(struct amqp_link *link, const struct uuid *message)
+{
+    struct amqp_unsettled *u = mem_try_alloc(sizeof *u);
+    if (u == NULL)
+        return false;
+    *u = (struct amqp_unsettled){.in_session.number = link->session->next_delivery,
+                                 .link = link,
+                                 .message = *message};
+    tree_insert(&link->session->unsettled, &u->in_session.node);
+    list_push_back(&link->unsettled, &u->in_link);
+    return true;
+}
+
+static void
+begin_delivery(struct amqp *a, struct amqp_link *link)
+{
+    struct amqp_session *session = link->session;
+    struct delivery *d = first_waiting(link);
+    struct amqp_header header;
+    bool is_foreign = d->fields.type != BODY_AMQP;
+    if ((is_foreign && !amqp_message_convert(d)) ||
+        (!link->is_presettled && !await_outcome(link, &d->id))) {
+        a->stream->ending = ENDING_NO_MEMORY;
+        return;
+    }
+    struct slice rest = amqp_message_split(d, &header);
+    if (link->max_message_bytes != 0 &&
+        AMQP_HEADER_BYTES + rest.size > link->max_message_bytes) {
+        pass_over(a, link, d); /* it counts as given, or it would block the queue */
+        amqp_link_fail(
+            a, link,
+            AMQP_BECAUSE(
+                "link:message-size-exceeded",
+                "The next message is longer than the receiver's max-message-size."));
+        return;
+    }
+    amqp_link_unqueue(a, link, d);
+    session->sending = (struct amqp_sending){link, d, rest, 0};
+    if (is_foreign || link->is_presettled)
+        weigh_sending(a, &session->sending);
+    session->next_delivery++;
+    link->delivery_count++;
+    link->credit--;
+    say_transfer(a, session, &header);
+}
+
+bool
+amqp_send(struct amqp *a, struct amqp_session *session)
+{
+    while (session->remote_window > 0 && a->stream->ending == ENDING_NONE &&
+           (session->sending.link != NULL || !list_is_empty(&session->ready))) {
+        if (output_unsent_bytes(&a->stream->out) >= LIMIT_AMQP_UNSENT_BYTES)
+            return false;
+        if (session->sending.link != NULL)
+            say_transfer(a, session, NULL);
+        else
+            begin_delivery(a, CONTAINER_OF(list_pop_front(&session->ready),
+                                           struct amqp_link, in_ready));
+    }
+    return true;
+}

@@ -1,0 +1,151 @@
+/* Encode: the numbers here are the standard's constructors. Lists and maps always have
+ * the long form, whose size can be filled in when their items are written. */
+#include "protocol/amqp/encode.h"
+
+#include <string.h>
+
+#define LONG_FORM           0x10 /* added to the constructor of a short one */
+#define COMPOUND_HEAD_BYTES 8    /* size and count */
+
+/* A constructor, and a number of so many bytes. */
+static inline void
+put_fixed(struct bytes *out, uint8_t code, uint64_t value, size_t size)
+{
+    uint8_t *at = bytes_extend(out, 1 + size);
+    at[0] = code;
+    for (; size > 0; size--, value >>= 8)
+        at[size] = (uint8_t)value;
+}
+
+static void
+put_sized(struct bytes *out, uint8_t code, struct slice value)
+{
+    if (value.size <= UINT8_MAX)
+        put_fixed(out, code, value.size, 1);
+    else
+        put_fixed(out, code | LONG_FORM, value.size, 4);
+    bytes_put_slice(out, value);
+}
+
+void
+amqp_put_nulls(struct bytes *out, size_t count)
+{
+    memset(bytes_extend(out, count), 0x40, count);
+}
+
+void
+amqp_put_bool(struct bytes *out, bool value)
+{
+    bytes_put_u8(out, value ? 0x41 : 0x42);
+}
+
+void
+amqp_put_ubyte(struct bytes *out, uint8_t value)
+{
+    put_fixed(out, 0x50, value, 1);
+}
+
+void
+amqp_put_ushort(struct bytes *out, uint16_t value)
+{
+    put_fixed(out, 0x60, value, 2);
+}
+
+void
+amqp_put_uint(struct bytes *out, uint32_t value)
+{
+    if (value <= UINT8_MAX)
+        put_fixed(out, 0x52, value, 1);
+    else
+        put_fixed(out, 0x70, value, 4);
+}
+
+void
+amqp_put_ulong(struct bytes *out, uint64_t value)
+{
+    put_fixed(out, 0x80, value, 8);
+}
+
+void
+amqp_put_long(struct bytes *out, int64_t value)
+{
+    put_fixed(out, 0x81, (uint64_t)value, 8);
+}
+
+void
+amqp_put_timestamp(struct bytes *out, uint64_t unix_ms)
+{
+    put_fixed(out, 0x83, unix_ms, 8);
+}
+
+void
+amqp_put_binary(struct bytes *out, struct slice value)
+{
+    put_sized(out, 0xa0, value);
+}
+
+void
+amqp_put_string(struct bytes *out, struct slice utf8)
+{
+    put_sized(out, 0xa1, utf8);
+}
+
+void
+amqp_put_symbol(struct bytes *out, const char *ascii)
+{
+    put_sized(out, 0xa3, slice_from_text(ascii));
+}
+
+void
+amqp_put_value(struct bytes *out, const struct amqp_value *value)
+{
+    if (value->type == AMQP_NULL)
+        amqp_put_nulls(out, 1);
+    else
+        bytes_put_slice(out, value->whole);
+}
+
+void
+amqp_put_descriptor(struct bytes *out, uint8_t code)
+{
+    put_fixed(out, 0x00, 0x5300u | code, 2);
+}
+
+static size_t
+begin_compound(struct bytes *out, uint8_t code)
+{
+    put_fixed(out, code, 0, COMPOUND_HEAD_BYTES);
+    return out->size - COMPOUND_HEAD_BYTES;
+}
+
+size_t
+amqp_begin_list(struct bytes *out, uint8_t descriptor)
+{
+    amqp_put_descriptor(out, descriptor);
+    return begin_compound(out, 0xd0);
+}
+
+size_t
+amqp_begin_map(struct bytes *out)
+{
+    return begin_compound(out, 0xd1);
+}
+
+void
+amqp_end(struct bytes *out, size_t begin, uint32_t count)
+{
+    amqp_set_u32(out->data + begin, (uint32_t)(out->size - begin - 4));
+    amqp_set_u32(out->data + begin + 4, count);
+}
+
+void
+amqp_put_symbols(struct bytes *out, const char *const *symbols, uint32_t count)
+{
+    size_t begin = begin_compound(out, 0xf0);
+    bytes_put_u8(out, 0xa3);
+    for (uint32_t i = 0; i < count; i++) {
+        bytes_put_u8(out, (uint8_t)strlen(symbols[i]));
+        bytes_put_text(out, symbols[i]);
+    }
+    amqp_end(out, begin, count);
+}

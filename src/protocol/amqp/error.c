@@ -1,0 +1,29 @@
+/* Errors: the condition follows from what a client can do about the failure. */
+#include "protocol/amqp/error.h"
+
+#include "parcel/failure.h"
+
+struct amqp_error
+amqp_error_of(unsigned code)
+{
+    const char *text = failure_text(code);
+    if (code == FAILURE_QUEUES || code == FAILURE_NO_MEMORY || code == FAILURE_NO_ROOM)
+        return AMQP_BECAUSE("resource-limit-exceeded", text);
+    switch (failure_kind(code)) {
+    case FAILURE_KIND_REQUEST:
+        return AMQP_BECAUSE("invalid-field", text);
+    case FAILURE_KIND_LOGIN:
+        return AMQP_BECAUSE("unauthorized-access", text);
+    case FAILURE_KIND_ABSENT:
+        return AMQP_BECAUSE("not-found", text);
+    case FAILURE_KIND_FULL:
+        return AMQP_BECAUSE("resource-limit-exceeded", text);
+    case FAILURE_KIND_CONFLICT:
+    case FAILURE_KIND_OPERATOR:
+        return AMQP_BECAUSE("precondition-failed", text);
+    case FAILURE_KIND_SERVER:
+    case FAILURE_KIND_DONE:
+        break;
+    }
+    return AMQP_BECAUSE("internal-error", text);
+}

@@ -1,0 +1,195 @@
+/* Frames: what we say (sections 2.3 and 2.7).
+ *
+ *   offset size
+ *   0      4    size of the whole frame, big-endian
+ *   4      1    where the performative begins, in words of 4 bytes
+ *   5      1    type: 0 AMQP, 1 SASL
+ *   6      2    channel
+ *   8      ...  the performative, a described list; behind a transfer its payload
+ *
+ * All that is written here fits AMQP_LEAST_FRAME_BYTES. */
+#include "protocol/amqp/inside.h"
+
+struct amqp_frame
+amqp_frame_begin(struct amqp *a,
+                 const struct amqp_session *session,
+                 uint8_t performative)
+{
+    struct bytes *out = output_begin(&a->stream->out);
+    uint64_t channel = session == NULL ? 0 : session->in_connection.number;
+    size_t begin = out->size;
+    uint8_t *head = bytes_extend(out, AMQP_HEAD_BYTES);
+    head[4] = AMQP_HEAD_BYTES / 4;
+    head[5] = a->phase == AMQP_PHASE_SASL;
+    head[6] = (uint8_t)(channel >> 8);
+    head[7] = (uint8_t)channel;
+    return (struct amqp_frame){out, begin, amqp_begin_list(out, performative)};
+}
+
+void
+amqp_frame_extend(const struct amqp_frame *frame)
+{
+    amqp_set_u32(frame->out->data + frame->begin,
+                 (uint32_t)(frame->out->size - frame->begin));
+}
+
+void
+amqp_frame_end(const struct amqp_frame *frame, uint32_t fields)
+{
+    amqp_end(frame->out, frame->list, fields);
+    amqp_frame_extend(frame);
+}
+
+static void
+put_error(struct bytes *out, struct amqp_error error)
+{
+    if (error.condition == NULL) {
+        amqp_put_nulls(out, 1);
+        return;
+    }
+    size_t list = amqp_begin_list(out, AMQP_ERROR);
+    amqp_put_symbol(out, error.condition);
+    amqp_put_string(out, slice_from_text(error.text));
+    amqp_end(out, list, 2);
+}
+
+void
+amqp_say_open(struct amqp *a)
+{
+    /* Without it JMS refuses to send a message with a delivery delay. */
+    static const char *const offered[] = {"DELAYED_DELIVERY"};
+    struct amqp_frame f = amqp_frame_begin(a, NULL, AMQP_OPEN);
+    amqp_put_string(f.out, slice_from_text("holdfast")); /* container-id */
+    amqp_put_nulls(f.out, 1);                            /* hostname */
+    amqp_put_uint(f.out, LIMIT_AMQP_FRAME_BYTES);
+    amqp_put_ushort(f.out, LIMIT_AMQP_SESSIONS - 1);
+    amqp_put_uint(f.out, a->tools->options.idle_ms);
+    amqp_put_nulls(f.out, 2); /* locales */
+    amqp_put_symbols(f.out, offered, 1);
+    amqp_frame_end(&f, 8);
+}
+
+void
+amqp_say_flow(struct amqp *a,
+              const struct amqp_session *session,
+              const struct amqp_link *link)
+{
+    struct amqp_frame f = amqp_frame_begin(a, session, AMQP_FLOW);
+    amqp_put_uint(f.out, session->next_incoming);
+    amqp_put_uint(f.out, AMQP_WINDOW);
+    amqp_put_uint(f.out, session->next_outgoing);
+    amqp_put_uint(f.out, AMQP_WINDOW);
+    if (link != NULL) {
+        amqp_put_uint(f.out, (uint32_t)link->in_session.number);
+        amqp_put_uint(f.out, link->delivery_count);
+        amqp_put_uint(f.out, link->credit);
+        amqp_put_nulls(f.out, 1); /* available */
+        amqp_put_bool(f.out, link->is_draining);
+    }
+    amqp_frame_end(&f, link != NULL ? 9 : 4);
+}
+
+void
+amqp_say_detach(struct amqp *a, const struct amqp_link *link, bool is_closed)
+{
+    amqp_say_settled(a, link->session);
+    struct amqp_frame f = amqp_frame_begin(a, link->session, AMQP_DETACH);
+    amqp_put_uint(f.out, (uint32_t)link->in_session.number);
+    amqp_put_bool(f.out, is_closed);
+    put_error(f.out, link->error);
+    amqp_frame_end(&f, 3);
+}
+
+/* --- Dispositions --- */
+
+static void
+say_disposition(struct amqp *a,
+                const struct amqp_session *session,
+                const struct amqp_range *range,
+                struct amqp_error error)
+{
+    struct amqp_frame f = amqp_frame_begin(a, session, AMQP_DISPOSITION);
+    amqp_put_bool(f.out, range->is_producers); /* our role is receiver */
+    amqp_put_uint(f.out, range->first);
+    amqp_put_uint(f.out, range->first + range->count - 1);
+    amqp_put_bool(f.out, true); /* settled */
+    if (range->outcome != 0) {
+        size_t state = amqp_begin_list(f.out, range->outcome);
+        if (error.condition != NULL)
+            put_error(f.out, error);
+        amqp_end(f.out, state, error.condition != NULL);
+    }
+    amqp_frame_end(&f, range->outcome != 0 ? 5 : 4);
+}
+
+void
+amqp_say_settled(struct amqp *a, struct amqp_session *session)
+{
+    if (session->settled.count > 0)
+        say_disposition(a, session, &session->settled, AMQP_FINE);
+    session->settled.count = 0;
+}
+
+void
+amqp_say_rejected(struct amqp *a,
+                  struct amqp_session *session,
+                  uint32_t id,
+                  struct amqp_error error)
+{
+    amqp_say_settled(a, session);
+    say_disposition(a, session, &(struct amqp_range){id, 1, AMQP_REJECTED, true},
+                    error);
+}
+
+void
+amqp_mark_due(struct amqp *a, struct amqp_session *session)
+{
+    if (!list_is_linked(&session->in_due))
+        list_push_back(&a->due, &session->in_due);
+    a->is_due = true;
+}
+
+/* A range never wraps: not all clients would follow it. */
+void
+amqp_settle(struct amqp *a, const struct amqp_link *link, uint32_t id, uint8_t outcome)
+{
+    struct amqp_range *range = &link->session->settled;
+    if (range->count > 0 && id == (uint64_t)range->first + range->count &&
+        outcome == range->outcome && link->is_producer == range->is_producers) {
+        range->count++;
+        return;
+    }
+    amqp_say_settled(a, link->session);
+    *range = (struct amqp_range){id, 1, outcome, link->is_producer};
+    amqp_mark_due(a, link->session);
+}
+
+/* --- The end --- */
+
+void
+amqp_close(struct amqp *a, enum ending ending, struct amqp_error error)
+{
+    if (a->stream->ending != ENDING_NONE)
+        return;
+    a->stream->ending = ending;
+    if (a->phase < AMQP_PHASE_OPENING)
+        return;
+    if (a->phase == AMQP_PHASE_OPENING)
+        amqp_say_open(a); /* no other frame may be the first */
+    LIST_FOREACH (node, &a->due)
+        amqp_say_settled(a, CONTAINER_OF(node, struct amqp_session, in_due));
+    struct amqp_frame f = amqp_frame_begin(a, NULL, AMQP_CLOSE);
+    put_error(f.out, error);
+    amqp_frame_end(&f, 1);
+}
+
+bool
+amqp_check_fields(struct amqp *a, const struct amqp_fields *f)
+{
+    if (f->is_bad)
+        amqp_close(a, ENDING_MALFORMED,
+                   AMQP_BECAUSE(
+                       "decode-error",
+                       "A field of a performative is missing or has the wrong type."));
+    return !f->is_bad;
+}

@@ -1,0 +1,200 @@
+/* Link: its place in the connection, its requests, and its end.
+ *
+ * We never detach a link while the broker owes it an answer, so a producer hears the
+ * outcome of every message that was stored. */
+#include "protocol/amqp/inside.h"
+
+#include "base/mem.h"
+
+#define ANSWER_BYTES 48 /* about a disposition */
+
+/* --- Finding by number --- */
+
+static int
+compare_number(const void *key, const struct tree_node *node)
+{
+    uint64_t x = *(const uint64_t *)key;
+    uint64_t y = CONTAINER_OF(node, struct amqp_entry, node)->number;
+    return (x > y) - (x < y);
+}
+
+static int
+compare_entries(const struct tree_node *a, const struct tree_node *b)
+{
+    return compare_number(&CONTAINER_OF(a, struct amqp_entry, node)->number, b);
+}
+
+void
+amqp_index_init(struct tree *index)
+{
+    tree_init(index, compare_entries);
+}
+
+struct amqp_entry *
+amqp_index_from(const struct tree *index, uint64_t number)
+{
+    struct tree_node *node = index->first; /* mostly it is the one */
+    if (node != NULL && compare_number(&number, node) > 0)
+        node = tree_lower(index, &number, false, compare_number);
+    return node == NULL ? NULL : CONTAINER_OF(node, struct amqp_entry, node);
+}
+
+struct amqp_entry *
+amqp_index_find(const struct tree *index, uint64_t number)
+{
+    struct amqp_entry *entry = amqp_index_from(index, number);
+    return entry != NULL && entry->number == number ? entry : NULL;
+}
+
+/* --- Life --- */
+
+/* From 1 on. A number comes again after half a million links, long after the last
+ * parcel for the link that had it. */
+static uint32_t
+next_client(struct amqp *a)
+{
+    do /* bound: LIMIT_AMQP_LINKS */
+        a->last_client = a->last_client % (PARCEL_CLIENTS - 1) + 1;
+    while (amqp_index_find(&a->links, a->last_client) != NULL);
+    return a->last_client;
+}
+
+struct amqp_link *
+amqp_link_new(struct amqp *a, struct amqp_session *session, uint32_t handle)
+{
+    struct amqp_link *link = mem_try_calloc(1, sizeof *link);
+    if (link == NULL) {
+        a->stream->ending = ENDING_NO_MEMORY;
+        return NULL;
+    }
+    link->session = session;
+    link->in_session.number = handle;
+    link->in_connection.number = next_client(a);
+    list_init(&link->waiting);
+    list_init(&link->unsettled);
+    tree_insert(&session->links, &link->in_session.node);
+    tree_insert(&a->links, &link->in_connection.node);
+    a->weight_bytes += sizeof *link;
+    return link;
+}
+
+struct request *
+amqp_link_ask(struct amqp *a,
+              struct amqp_link *link,
+              enum parcel_kind kind,
+              struct slice context,
+              size_t size)
+{
+    struct stream *s = a->stream;
+    uint64_t number = parcel_number(s->number, (uint32_t)link->in_connection.number);
+    struct request *r = request_new(kind, number, context);
+    if (r != NULL && kind == PARCEL_LOGIN)
+        link->login = s->calls->log_in(s, r);
+    else if (r != NULL)
+        stream_ask(s, r, size, ANSWER_BYTES);
+    if (r == NULL || link->login == NULL) {
+        s->ending = ENDING_NO_MEMORY;
+        return NULL;
+    }
+    link->asked++;
+    return r;
+}
+
+void
+amqp_link_forget_attach(struct amqp *a, struct amqp_link *link)
+{
+    if (link->attach != NULL)
+        a->weight_bytes -= link->attach->size;
+    blob_put(link->attach);
+    link->attach = NULL;
+}
+
+void
+amqp_link_forget_parts(struct amqp *a, struct amqp_link *link)
+{
+    if (a->partial == link) {
+        a->partial = NULL;
+        a->stream->partial.goes_on = false;
+    }
+    a->parts_bytes -= link->parts.size;
+    bytes_fini(&link->parts);
+    link->is_within = false;
+}
+
+void
+amqp_link_unqueue(struct amqp *a, struct amqp_link *link, struct delivery *d)
+{
+    list_remove(&d->parcel.in_queue);
+    link->handled++;
+    if (link->is_presettled)
+        a->weight_bytes -= d->charge_bytes;
+}
+
+void
+amqp_unsettled_free(struct amqp_unsettled *u)
+{
+    tree_remove(&u->link->session->unsettled, &u->in_session.node);
+    list_remove(&u->in_link);
+    mem_free(u);
+}
+
+void
+amqp_sending_fini(struct amqp *a, struct amqp_sending *sending)
+{
+    a->weight_bytes -= sending->weight_bytes;
+    parcel_free(&sending->delivery->parcel);
+    *sending = (struct amqp_sending){0};
+}
+
+/* Nothing more comes in by it, or goes out. */
+static void
+stop(struct amqp *a, struct amqp_link *link)
+{
+    amqp_link_forget_parts(a, link);
+    if (link->session->sending.link == link)
+        amqp_sending_fini(a, &link->session->sending);
+    if (list_is_linked(&link->in_ready))
+        list_remove(&link->in_ready);
+    LIST_FOREACH_SAFE (node, &link->waiting) {
+        struct delivery *d = CONTAINER_OF(node, struct delivery, parcel.in_queue);
+        amqp_link_unqueue(a, link, d);
+        parcel_free(&d->parcel);
+    }
+    LIST_FOREACH_SAFE (node, &link->unsettled)
+        amqp_unsettled_free(CONTAINER_OF(node, struct amqp_unsettled, in_link));
+}
+
+/* When the connection ends the sockets do it, once they know what the client was sent. */
+static void
+leave_broker(struct amqp *a, struct amqp_link *link)
+{
+    if (link->login != NULL && a->stream->ending == ENDING_NONE)
+        a->stream->calls->log_out(a->stream, link->login);
+    link->login = NULL;
+}
+
+void
+amqp_link_fail(struct amqp *a, struct amqp_link *link, struct amqp_error error)
+{
+    if (!amqp_link_has_failed(link)) {
+        link->error = error;
+        stop(a, link);
+    }
+    if (link->asked > 0 || link->is_detached || a->stream->ending != ENDING_NONE)
+        return;
+    link->is_detached = true;
+    leave_broker(a, link);
+    amqp_say_detach(a, link, true);
+}
+
+void
+amqp_link_free(struct amqp *a, struct amqp_link *link)
+{
+    stop(a, link);
+    leave_broker(a, link);
+    amqp_link_forget_attach(a, link);
+    tree_remove(&link->session->links, &link->in_session.node);
+    tree_remove(&a->links, &link->in_connection.node);
+    a->weight_bytes -= sizeof *link;
+    mem_free(link);
+}

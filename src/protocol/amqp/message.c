@@ -1,0 +1,239 @@
+/* Message: holdfast-amqp(7) has the table of what becomes what. */
+#include "protocol/amqp/message.h"
+
+#include "base/json.h"
+#include "base/text.h"
+#include "protocol/amqp/encode.h"
+#include "protocol/content/content.h"
+
+#include <openssl/sha.h>
+#include <string.h>
+
+#define DEFAULT_PRIORITY 4
+#define PRIORITY_SUM     12 /* of AMQP's, where more goes first, and the engine's */
+#define GROUP_ID_FIELD   10 /* of the properties */
+
+/* False: a field has the wrong type. */
+static bool
+read_header(const struct amqp_value *section, struct amqp_header *ret_header)
+{
+    struct amqp_fields f = amqp_fields_of(section);
+    ret_header->is_durable = amqp_next_bool(&f);
+    uint32_t priority = amqp_next_uint(&f, DEFAULT_PRIORITY);
+    ret_header->priority = (uint8_t)priority;
+    ret_header->ttl_ms = amqp_next_uint(&f, 0);
+    return !f.is_bad && priority <= UINT8_MAX;
+}
+
+/* --- Coming in --- */
+
+/* time: milliseconds since from_ms. The longest of several delays counts. */
+static bool
+read_delay(const struct amqp_value *time, uint64_t from_ms, uint64_t *delay_ms)
+{
+    if (time->type != AMQP_SIGNED && time->type != AMQP_UNSIGNED)
+        return false;
+    bool is_negative = time->type == AMQP_SIGNED && (int64_t)time->number < 0;
+    if (!is_negative && time->number > from_ms + *delay_ms)
+        *delay_ms = time->number - from_ms;
+    return *delay_ms / 1000 <= LIMIT_SCHEDULE_SECS;
+}
+
+static bool
+is_dedup_id(const struct amqp_value *v)
+{
+    return (v->type == AMQP_STRING || v->type == AMQP_SYMBOL ||
+            v->type == AMQP_BINARY || v->type == AMQP_UUID) &&
+           v->data.size > 0 && v->data.size <= DEDUP_BYTES;
+}
+
+static struct amqp_error
+read_annotations(const struct amqp_options *options,
+                 const struct amqp_value *section,
+                 struct message_fields *fields,
+                 struct slice *ret_dedup)
+{
+    struct amqp_fields f = amqp_fields_of(section);
+    uint64_t delay_ms = 0;
+    while (f.left > 0) {
+        struct amqp_value key = amqp_next(&f);
+        struct amqp_value value = amqp_next(&f);
+        if (value.type == AMQP_NULL)
+            continue;
+        bool is_time = amqp_is_text(&key, "x-opt-delivery-time");
+        if (is_time || amqp_is_text(&key, "x-opt-delivery-delay")) {
+            uint64_t from_ms = is_time ? options->wall_ms_cb(options->context) : 0;
+            if (!read_delay(&value, from_ms, &delay_ms))
+                return AMQP_BECAUSE("invalid-field",
+                                    "A delivery delay or time is whole milliseconds, "
+                                    "at most a hundred years from now.");
+        } else if (amqp_is_text(&key, "x-opt-dedup-id")) {
+            if (!is_dedup_id(&value))
+                return AMQP_BECAUSE(
+                    "invalid-field",
+                    "x-opt-dedup-id is a string, binary or UUID of 1 to 128 bytes.");
+            *ret_dedup = value.data;
+        }
+    }
+    fields->delay_secs = (uint32_t)(delay_ms / 1000);
+    fields->delay_rest_ms = (uint32_t)(delay_ms % 1000);
+    return AMQP_FINE;
+}
+
+/* A group id that cannot be a key still names its group: by its hash, in room. */
+static struct slice
+read_key(const struct amqp_value *properties, uint8_t room[LIMIT_KEY_BYTES])
+{
+    uint8_t hash[SHA256_DIGEST_LENGTH] = {0};
+    struct amqp_fields f = amqp_fields_of(properties);
+    if (f.left <= GROUP_ID_FIELD)
+        return slice_of(NULL, 0);
+    amqp_skip(&f, GROUP_ID_FIELD);
+    struct slice group = amqp_next(&f).data;
+    if (group.size <= LIMIT_KEY_BYTES && utf8_is_valid(group))
+        return group;
+    (void)SHA256(group.data, group.size, hash);
+    base64_encode(slice_of(hash, sizeof hash), room);
+    return slice_of(room, base64_encoded_size(sizeof hash));
+}
+
+struct amqp_error
+amqp_message_publish(const struct amqp_options *options,
+                     struct slice message,
+                     const struct amqp_sections *sections,
+                     struct publish_fields *ret_publish)
+{
+    uint8_t room[LIMIT_KEY_BYTES];
+    struct publish_parts parts = {.body = message,
+                                  .key = read_key(&sections->properties, room)};
+    struct message_fields *fields = &ret_publish->fields;
+    struct amqp_header header;
+    if (!read_header(&sections->header, &header))
+        return AMQP_BECAUSE("decode-error",
+                            "A field of the header has the wrong type.");
+    *fields = message_fields_default();
+    fields->type = BODY_AMQP;
+    fields->durability = header.is_durable ? 2 : 1;
+    fields->priority =
+        header.priority < PRIORITY_SUM ? (uint8_t)(PRIORITY_SUM - header.priority) : 1;
+    fields->ttl_ms = header.ttl_ms;
+    struct amqp_error error =
+        read_annotations(options, &sections->annotations, fields, &parts.dedup);
+    if (error.condition == NULL && !publish_set_parts(ret_publish, &parts))
+        return amqp_error_of(FAILURE_NO_MEMORY);
+    return error;
+}
+
+/* --- Going out --- */
+
+void
+amqp_put_header(struct bytes *out,
+                const struct amqp_header *header,
+                uint32_t deliveries)
+{
+    size_t list = amqp_begin_list(out, AMQP_HEADER);
+    amqp_put_bool(out, header->is_durable);
+    amqp_put_ubyte(out, header->priority);
+    if (header->ttl_ms == 0)
+        amqp_put_nulls(out, 1);
+    else
+        amqp_put_uint(out, header->ttl_ms);
+    amqp_put_bool(out, deliveries == 1); /* first-acquirer */
+    amqp_put_uint(out, deliveries - 1);
+    amqp_end(out, list, 5);
+}
+
+struct slice
+amqp_message_split(const struct delivery *d, struct amqp_header *ret_header)
+{
+    struct slice all = slice_of(d->body->data, d->fields.body_size);
+    struct slice rest = all;
+    struct amqp_value first;
+    if (amqp_read(&rest, &first) && first.descriptor == AMQP_HEADER &&
+        read_header(&first, ret_header))
+        return rest;
+    *ret_header = (struct amqp_header){.priority = DEFAULT_PRIORITY};
+    return all;
+}
+
+static void
+put_properties(struct bytes *out, const struct delivery *d, struct slice key)
+{
+    char id[UUID_TEXT_SIZE];
+    uuid_format(&d->id, id);
+    size_t list = amqp_begin_list(out, AMQP_PROPERTIES);
+    amqp_put_string(out, slice_of(id, sizeof id));
+    amqp_put_nulls(out, GROUP_ID_FIELD - 2);
+    amqp_put_timestamp(out, d->fields.received_ms); /* creation-time */
+    if (key.size > 0)
+        amqp_put_string(out, key);
+    amqp_end(out, list, GROUP_ID_FIELD + (key.size > 0));
+}
+
+/* A number that is no long stays text: a double would round it. */
+static void
+put_attributes(struct bytes *out, const struct content *c)
+{
+    amqp_put_descriptor(out, AMQP_APPLICATION_PROPERTIES);
+    size_t map = amqp_begin_map(out);
+    for (size_t i = 0; i < c->attribute_count; i++) {
+        const struct attribute *a = &c->attributes[i];
+        int64_t number;
+        amqp_put_string(out, a->name);
+        if (a->type == ATTRIBUTE_BINARY)
+            amqp_put_binary(out, a->value);
+        else if (a->type == ATTRIBUTE_NUMBER &&
+                 json_plain_integer(a->value, &number) == ST_OK)
+            amqp_put_long(out, number);
+        else
+            amqp_put_string(out, a->value);
+    }
+    amqp_end(out, map, (uint32_t)(2 * c->attribute_count));
+}
+
+static void
+put_body(struct bytes *out, const struct content *c)
+{
+    struct bytes plain = {0};
+    if (c->type == BODY_TEXT || base64_decode(c->body, &plain) != ST_OK)
+        json_unescape_loosely(c->body, &plain);
+    struct slice body = slice_of(plain.data, plain.size);
+    if (c->type == BODY_TEXT && utf8_is_valid(body)) {
+        amqp_put_descriptor(out, AMQP_VALUE);
+        amqp_put_string(out, body);
+    } else {
+        amqp_put_descriptor(out, AMQP_DATA);
+        amqp_put_binary(out, body);
+    }
+    bytes_fini(&plain);
+}
+
+bool
+amqp_message_convert(struct delivery *d)
+{
+    const struct message_fields *f = &d->fields;
+    const struct amqp_header header = {
+        .is_durable = f->durability == 2,
+        .priority =
+            f->priority < PRIORITY_SUM ? (uint8_t)(PRIORITY_SUM - f->priority) : 0,
+        .ttl_ms = f->ttl_ms,
+    };
+    struct bytes out = {0};
+    struct content content;
+    content_init(&content, d->body, f, ATTRIBUTES_NONE);
+    amqp_put_header(&out, &header, d->deliveries);
+    put_properties(&out, d, content.key);
+    if (content.attribute_count > 0)
+        put_attributes(&out, &content);
+    put_body(&out, &content);
+    content_fini(&content);
+    struct blob *body = blob_try_new(out.size);
+    if (body != NULL) {
+        memcpy(body->data, out.data, out.size);
+        blob_put(d->body);
+        d->body = body;
+        d->fields = (struct message_fields){.type = BODY_AMQP, .body_size = body->size};
+    }
+    bytes_fini(&out);
+    return body != NULL;
+}

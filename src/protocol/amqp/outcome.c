@@ -1,0 +1,102 @@
+/* Outcomes: what a consumer says of its deliveries (sections 2.7.6 and 3.4).
+ *
+ * A client that gives an outcome without settling is answered when the outcome is
+ * committed: so it can know that a message will not come again. */
+#include "protocol/amqp/inside.h"
+
+#include <string.h>
+
+/* The context of a request whose client waits for us to settle. */
+struct awaited {
+    uint32_t id;
+    uint8_t outcome;
+};
+
+/* The description of its error, or else the condition. */
+static struct blob *
+reason_of(const struct amqp_value *rejected)
+{
+    struct amqp_fields f = amqp_fields_of(rejected);
+    struct amqp_value error = amqp_next_of(&f, AMQP_LIST);
+    f = amqp_fields_of(&error);
+    struct slice condition = amqp_next_of(&f, AMQP_SYMBOL).data;
+    struct slice description = amqp_next_of(&f, AMQP_STRING).data;
+    return reason_new(description.size > 0 ? description : condition);
+}
+
+/* What is not known gives the message back: it is never dropped for that. */
+static enum outcome
+outcome_of(const struct amqp_value *state)
+{
+    if (state->descriptor == AMQP_ACCEPTED ||
+        (state->descriptor == AMQP_UNDESCRIBED && state->type == AMQP_NULL))
+        return OUTCOME_ACK;
+    return state->descriptor == AMQP_REJECTED ? OUTCOME_REJECT : OUTCOME_RELEASE;
+}
+
+/* All that are unsettled from first to last, as numbers of the session's index. */
+static void
+settle_range(struct amqp *a,
+             const struct amqp_session *session,
+             const uint64_t range[2],
+             const struct amqp_value *state,
+             bool is_settled)
+{
+    enum outcome outcome = outcome_of(state);
+    struct blob *reason = outcome == OUTCOME_REJECT ? reason_of(state) : NULL;
+    bool is_known =
+        state->descriptor >= AMQP_ACCEPTED && state->descriptor <= AMQP_MODIFIED;
+    struct amqp_entry *entry;
+    while ((entry = amqp_index_from(&session->unsettled, range[0])) != NULL &&
+           entry->number <= range[1]) {
+        struct amqp_unsettled *u =
+            CONTAINER_OF(entry, struct amqp_unsettled, in_session);
+        struct awaited awaited = {(uint32_t)entry->number,
+                                  is_known ? state->descriptor : AMQP_RELEASED};
+        struct slice context = slice_of(&awaited, is_settled ? 0 : sizeof awaited);
+        struct request *r = amqp_link_ask(a, u->link, PARCEL_SETTLE, context, 0);
+        if (r == NULL)
+            break;
+        r->settle = (struct settle_fields){
+            .id = u->message,
+            .has_id = true,
+            .outcome = outcome,
+            .reason = reason == NULL ? NULL : blob_get(reason),
+        };
+        amqp_unsettled_free(u);
+    }
+    blob_put(reason);
+}
+
+void
+amqp_on_disposition(struct amqp *a, struct amqp_session *session, struct amqp_fields *f)
+{
+    bool is_receiver = amqp_next_bool(f);
+    uint32_t first = amqp_need_uint(f);
+    uint32_t last = amqp_next_uint(f, first);
+    bool is_settled = amqp_next_bool(f);
+    struct amqp_value state = amqp_next(f);
+    if (!amqp_check_fields(a, f) || !is_receiver)
+        return; /* what the client sent is settled by us, first */
+    if (!is_settled && (state.type == AMQP_NULL || state.descriptor == AMQP_RECEIVED))
+        return; /* no outcome yet */
+    /* Delivery ids wrap: first is the latest delivery that had this id. */
+    uint32_t age = (uint32_t)session->next_delivery - first;
+    bool is_backwards = last < first && last - first > INT32_MAX;
+    if (age > session->next_delivery || is_backwards)
+        return;
+    uint64_t from = session->next_delivery - age;
+    const uint64_t range[2] = {from, from + (last - first)};
+    settle_range(a, session, range, &state, is_settled);
+}
+
+/* An outcome that the broker refused is not confirmed: the message was not held. */
+void
+amqp_settle_answered(struct amqp *a, struct amqp_link *link, const struct request *r)
+{
+    struct awaited awaited;
+    if (r->context_size == 0)
+        return;
+    memcpy(&awaited, r->context, sizeof awaited);
+    amqp_settle(a, link, awaited.id, r->reply.code == 0 ? awaited.outcome : 0);
+}

@@ -1,0 +1,162 @@
+/* Producers: from transfers to publishes, and from the broker's answers to outcomes
+ * (sections 2.6.12 to 2.6.14). A message is accepted when it is committed.
+ *
+ * A message in one frame is copied once, from the frame to where the queue keeps it. */
+#include "protocol/amqp/inside.h"
+
+#include "protocol/amqp/message.h"
+
+#include <string.h>
+
+void
+amqp_grant_credit(struct amqp *a, struct amqp_link *link)
+{
+    if (link->credit + link->asked > LIMIT_AMQP_CREDIT / 2 || link->attach != NULL ||
+        amqp_link_has_failed(link))
+        return;
+    link->credit = LIMIT_AMQP_CREDIT - link->asked;
+    amqp_say_flow(a, link->session, link);
+}
+
+static void
+reject(struct amqp *a,
+       struct amqp_link *link,
+       const struct amqp_transfer *transfer,
+       struct amqp_error error)
+{
+    if (!transfer->is_settled)
+        amqp_say_rejected(a, link->session, transfer->id, error);
+}
+
+/* The message, and the link with it. */
+static void
+refuse(struct amqp *a, struct amqp_link *link, struct amqp_error error)
+{
+    reject(a, link, &link->transfer, error);
+    amqp_link_fail(a, link, error);
+}
+
+static void
+publish(struct amqp *a, struct amqp_link *link, struct slice message)
+{
+    const struct amqp_transfer *transfer = &link->transfer;
+    struct amqp_sections sections;
+    struct publish_fields fields;
+    if (transfer->is_resumed && message.size == 0) { /* we know no earlier link */
+        if (!transfer->is_settled)
+            amqp_settle(a, link, transfer->id, AMQP_RELEASED);
+        return;
+    }
+    if (!amqp_sections_read(message, &sections)) {
+        reject(a, link, transfer,
+               AMQP_BECAUSE("decode-error",
+                            "The payload is not the sections of a message."));
+        return;
+    }
+    if (sections.body.descriptor == AMQP_SEQUENCE) {
+        refuse(a, link,
+               AMQP_BECAUSE("not-implemented",
+                            "A body is Data or an AmqpValue, not an AmqpSequence."));
+        return;
+    }
+    struct amqp_error error =
+        amqp_message_publish(&a->tools->options, message, &sections, &fields);
+    if (error.condition != NULL) {
+        reject(a, link, transfer, error);
+        return;
+    }
+    struct request *r = amqp_link_ask(
+        a, link, PARCEL_PUBLISH, slice_of(transfer, sizeof *transfer), message.size);
+    if (r != NULL)
+        r->publish = fields;
+    else
+        blob_put(fields.body);
+}
+
+void
+amqp_publish_answered(struct amqp *a, struct amqp_link *link, const struct request *r)
+{
+    struct amqp_transfer transfer;
+    memcpy(&transfer, r->context, sizeof transfer);
+    if (r->reply.code != 0)
+        reject(a, link, &transfer, amqp_error_of(r->reply.code));
+    else if (!transfer.is_settled)
+        amqp_settle(a, link, transfer.id, AMQP_ACCEPTED);
+    amqp_grant_credit(a, link);
+}
+
+static void
+take_part(struct amqp *a, struct amqp_link *link, struct slice part, bool has_more)
+{
+    if (link->parts.size + part.size > link->max_message_bytes) {
+        refuse(
+            a, link,
+            AMQP_BECAUSE("link:message-size-exceeded",
+                         "The message is longer than the queue's max-message-bytes."));
+        return;
+    }
+    if (!link->is_within && !has_more) {
+        publish(a, link, part);
+        return;
+    }
+    if (a->parts_bytes + part.size > LIMIT_AMQP_PARTS_BYTES) {
+        refuse(a, link,
+               AMQP_BECAUSE("resource-limit-exceeded",
+                            "Too many messages of this connection are unfinished."));
+        return;
+    }
+    if (!link->is_within && a->partial == NULL)
+        a->partial = link;
+    link->is_within = true;
+    bytes_put_slice(&link->parts, part);
+    a->parts_bytes += part.size;
+    if (has_more)
+        return;
+    publish(a, link, slice_of(link->parts.data, link->parts.size));
+    amqp_link_forget_parts(a, link);
+}
+
+void
+amqp_on_transfer(struct amqp *a,
+                 struct amqp_link *link,
+                 struct amqp_fields *f,
+                 struct slice payload)
+{
+    uint32_t id =
+        link->is_within ? amqp_next_uint(f, link->transfer.id) : amqp_need_uint(f);
+    amqp_skip(f, 1); /* delivery-tag */
+    uint32_t format = amqp_next_uint(f, 0);
+    bool is_settled = amqp_next_bool(f);
+    bool has_more = amqp_next_bool(f);
+    amqp_skip(f, 1); /* rcv-settle-mode */
+    bool is_transactional = amqp_next(f).descriptor == AMQP_TRANSACTIONAL_STATE;
+    bool is_resumed = amqp_next_bool(f);
+    bool is_aborted = amqp_next_bool(f);
+    if (!amqp_check_fields(a, f))
+        return;
+    if (!link->is_within) {
+        if (link->credit == 0) {
+            amqp_link_fail(a, link,
+                           AMQP_BECAUSE("link:transfer-limit-exceeded",
+                                        "A transfer came without credit."));
+            return;
+        }
+        link->credit--;
+        link->delivery_count++;
+        link->transfer = (struct amqp_transfer){.id = id, .is_resumed = is_resumed};
+    }
+    link->transfer.is_settled = link->transfer.is_settled || is_settled;
+    if (id != link->transfer.id)
+        refuse(a, link,
+               AMQP_BECAUSE("invalid-field",
+                            "A delivery began before the last one had ended."));
+    else if (is_aborted)
+        amqp_link_forget_parts(a, link);
+    else if (format != 0 || is_transactional)
+        refuse(a, link,
+               AMQP_BECAUSE("not-implemented",
+                            "There are no transactions, and no message-format but 0."));
+    else
+        take_part(a, link, payload, has_more);
+    amqp_grant_credit(a, link); /* for those that the broker will not answer */
+}
