@@ -70,6 +70,19 @@ enum broken {
     BROKEN_LIMIT,  /* queue: a key has no limit */
     BROKEN_IMAGE,  /* queue: an image lacks one message */
     BROKEN_BODY,   /* queue: an image has one wrong byte in a body */
+
+    BROKEN_FAIR,    /* fair keys go by age alone */
+    BROKEN_DEDUP,   /* a dedupid is forgotten with its message */
+    BROKEN_LATE,    /* retention ends a second late */
+    BROKEN_LEVEL,   /* a record of level 2 is written at level 1 */
+    BROKEN_BOTH,    /* a run leaves a copy of what it moves */
+    BROKEN_NEITHER, /* what a run has moved is gone at failover */
+    BROKEN_ANEW,    /* what a run moves keeps its deliveries */
+    BROKEN_SCOPE,   /* a run takes what died after its start */
+    BROKEN_BEHIND,  /* a run leaves what died just before its start */
+    BROKEN_RATE,    /* the steps of a run come 50 ms early */
+    BROKEN_CANCEL,  /* a cancelled run forgets its count */
+    BROKEN_RESUME,  /* a new leader does not go on with runs */
 };
 
 void mutant_choose(enum broken what);

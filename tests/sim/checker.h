@@ -139,6 +139,8 @@ void checker_replayed(struct sim *s, const struct sim_conn *conn);
 
 /* checker_order.c: from now on, of all that this process gives out */
 void checker_watch_order(struct sim *s);
+/* That world, for the checks that the linker puts between the parts of the queue. */
+struct sim *checker_world(void);
 
 /* checker_told.c: what replies say */
 void checker_told(struct checker *k,

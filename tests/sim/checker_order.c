@@ -1,6 +1,12 @@
-/* Checker: the order in which messages are given out, judged when the leader gives one
- * to a session. The rule is written here again, so that nobody changes it unseen. */
+/* Checker: which message is given out (order, fair, not-late), judged when the leader
+ * gives one to a session or leases it. The rules are written here again, so that nobody
+ * changes them unseen. */
 #include "checker.h"
+
+#include "pull.h"
+#include "queue/leased.h"
+#include "queue/trail.h"
+#include "queue/waiting.h"
 
 /* With more messages than that it would take too long to look at all. */
 #define LOOK_MOST 500
@@ -11,6 +17,12 @@ void
 checker_watch_order(struct sim *s)
 {
     world = s;
+}
+
+struct sim *
+checker_world(void)
+{
+    return world;
 }
 
 static bool
@@ -57,4 +69,61 @@ __wrap_message_assign(struct state *s,
     if (s->journal != NULL && m->queue->messages.count <= LOOK_MOST)
         check_order(m, now_ms);
     __real_message_assign(s, m, to, now_ms);
+}
+
+static uint32_t
+count_leased(const struct message *of_key)
+{
+    uint32_t count = 0;
+    for (struct message *m = leased_first(of_key->queue); m != NULL; m = leased_next(m))
+        count += slice_equal(message_key(m), message_key(of_key));
+    return count;
+}
+
+static void
+check_fair(const struct message *m, uint64_t now_ms)
+{
+    const struct message *other = waiting_first(m->queue);
+    for (; other != NULL; other = waiting_next(other))
+        if (other->ready_ms <= now_ms && count_leased(other) < count_leased(m))
+            sim_violation(world, "fair: a key with %u held goes before one with %u",
+                          count_leased(m), count_leased(other));
+}
+
+/* Retention counts from the acceptance, or from within a second after the last redrive. */
+static void
+check_retention(const struct message *m, uint64_t now_ms)
+{
+    uint64_t keep_ms = 1000 * pull_world(world).retention_secs;
+    uint64_t since_ms = m->fields.received_ms;
+    for (uint8_t i = 0; m->trail != NULL && i < m->trail->count; i++)
+        if (m->trail->events[i].kind == TRAIL_REDRIVEN)
+            since_ms = m->trail->events[i].at_ms + 1000;
+    if (keep_ms != 0 && now_ms > since_ms + keep_ms)
+        sim_violation(world, "not-late: a message is given %llu ms after its retention",
+                      (unsigned long long)(now_ms - since_ms - keep_ms));
+}
+
+void __real_message_lease(struct state *s,
+                          struct message *m,
+                          const struct record_lease *lease,
+                          uint64_t now_ms);
+void __wrap_message_lease(struct state *s,
+                          struct message *m,
+                          const struct record_lease *lease,
+                          uint64_t now_ms);
+
+void
+__wrap_message_lease(struct state *s,
+                     struct message *m,
+                     const struct record_lease *lease,
+                     uint64_t now_ms)
+{
+    uint64_t mode = m->queue->settings[SETTING_KEY_MODE];
+    if (s->journal != NULL && mode == KEY_MODE_NONE)
+        check_order(m, now_ms);
+    if (s->journal != NULL && mode == KEY_MODE_FAIR)
+        check_fair(m, now_ms);
+    check_retention(m, now_ms);
+    __real_message_lease(s, m, lease, now_ms);
 }

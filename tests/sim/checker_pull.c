@@ -2,16 +2,18 @@
  *
  *  one-lease      nobody gets a message before the lease of another is over,
  *  void-handle    and from then on that one's handle does nothing,
- *  max-deliveries it is given so many times at most,
+ *  max-deliveries it is given so many times at most, and as often again for each run,
  *  not-early      and not before its delay or its retry delay is over,
  *  gone           nor ever again when it was finished,
  *  key-order      where keys keep their order none is given while an earlier one lives,
  *  key-limit      where they have a limit (of one) none while another one is leased,
- *  no-loss        but as long as nobody has tried to finish it, it is there.
+ *  no-loss        but as long as nobody has tried to finish it, it is there,
+ *  sent-once      and only once, however often it was sent.
  *
  * Leases are written and not synced: in MODE_CHAOS a machine crash may undo one. */
 #include "base/mem.h"
 #include "client.h"
+#include "queue/trail.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,27 +27,44 @@ struct pulled {
     uint64_t until_ms; /* its holder has it until then */
     uint64_t ready_ms; /* nobody is given it before; 0 = not known */
     uint32_t delay_secs;
-    uint32_t given; /* times that it has left for somebody */
-    bool is_tried;  /* a delete was sent */
-    bool is_gone;   /* and confirmed */
+    uint32_t given;      /* times that it has left for somebody */
+    uint32_t deliveries; /* as it said the last time */
+    uint32_t lives;      /* times that this count began again */
+    bool is_tried;       /* a delete was sent */
+    bool is_gone;        /* and confirmed */
 };
 
 struct pulls {
     struct pulled *all; /* by key, from 1 */
     uint64_t count;
     uint64_t capacity;
+    uint64_t runs; /* starts that were tried */
 };
 
-enum key_mode
-pull_key_mode(const struct sim *s)
+struct pull_world
+pull_world(const struct sim *s)
 {
-    return (enum key_mode)(s->options.world / 4 % (KEY_MODE_FAIR + 1));
+    uint64_t bits = s->options.world / 4;
+    bool has_runs = bits / 4 % 2 == 1;
+    return (struct pull_world){
+        .key_mode = (enum key_mode)(bits % 4),
+        .has_runs = has_runs,
+        .kind = bits / 8 % 2 == 0 ? RUN_MOVE : RUN_REDRIVE,
+        .deliveries = has_runs ? 1 + (bits % 5 == 0) : 3,
+        .retention_secs = 0,
+    };
 }
 
-struct blob *
-pull_publish(struct sim *s, struct sim_client *c, uint32_t delay_secs)
+const struct queue *
+pull_source(const struct state *state, const struct queue *q)
 {
-    char text[16];
+    const struct queue *target = queue_dead_target(state, q);
+    return target != NULL ? target : q;
+}
+
+uint64_t
+pull_publish(struct sim *s, uint32_t delay_secs)
+{
     if (s->pulls == NULL)
         s->pulls = mem_calloc(1, sizeof *s->pulls);
     struct pulls *p = s->pulls;
@@ -54,10 +73,27 @@ pull_publish(struct sim *s, struct sim_client *c, uint32_t delay_secs)
         p->all = mem_realloc(p->all, p->capacity * sizeof *p->all);
     }
     p->all[p->count++] = (struct pulled){.delay_secs = delay_secs};
-    c->pull.sent = p->count;
-    int size = snprintf(text, sizeof text, "p%010llu%c", (unsigned long long)p->count,
-                        (char)('a' + p->count % 2));
-    return blob_copy(slice_of(text, (size_t)size));
+    return p->count;
+}
+
+/* The last letter is the message's key. */
+void
+pull_fill(const struct sim *s, uint64_t key, struct call_send *send)
+{
+    send->dedup_size =
+        (uint8_t)snprintf(send->dedup, sizeof send->dedup, "p%010llu%c",
+                          (unsigned long long)key, (char)('a' + key % 2));
+    send->publish.body = blob_copy(slice_of(send->dedup, send->dedup_size));
+    send->publish.fields.type = 1;
+    send->publish.fields.key_size = PULL_KEY_BYTES;
+    send->publish.fields.delay_secs = s->pulls->all[key - 1].delay_secs;
+    send->has_delay = send->publish.fields.delay_secs > 0;
+}
+
+void
+pull_try_run(struct sim *s)
+{
+    s->pulls->runs++;
 }
 
 static uint64_t
@@ -96,7 +132,8 @@ pull_is_short(const struct sim *s)
 {
     int left = 0;
     for (uint64_t i = 0; s->pulls != NULL && i < s->pulls->count; i++)
-        left += !s->pulls->all[i].is_gone && s->pulls->all[i].given < PULL_DELIVERIES;
+        left += !s->pulls->all[i].is_gone &&
+                s->pulls->all[i].given < pull_world(s).deliveries;
     return left < PULL_MESSAGES;
 }
 
@@ -110,6 +147,15 @@ pull_try(struct sim *s, const struct sim_client *c, const struct call *call)
         m->is_tried = true;
     else if (call->handle_secs[0] == 0 && c->pull.given == m->given)
         m->until_ms = m->ready_ms = 0;
+}
+
+static void
+bind_id(struct sim *s, struct pulled *m, const struct uuid *id)
+{
+    if (!uuid_is_zero(&m->id) && uuid_compare(&m->id, id) != 0)
+        sim_violation(s, "sent-once: p%llu has two ids",
+                      (unsigned long long)key_of(s, m));
+    m->id = *id;
 }
 
 static void
@@ -133,9 +179,20 @@ check_given(struct sim *s,
     if (begin_ms < m->ready_ms)
         sim_violation(s, "not-early: p%llu came back and waits until %llu ms", key,
                       (unsigned long long)m->ready_ms);
-    if (m->given >= PULL_DELIVERIES || got->deliveries > PULL_DELIVERIES)
+    m->lives += got->deliveries <= m->deliveries;
+    if (m->lives > s->pulls->runs || got->deliveries > pull_world(s).deliveries)
         sim_violation(s, "max-deliveries: p%llu is given for the %uth time", key,
                       m->given + 1);
+}
+
+/* Then it stands behind later ones. */
+static bool
+was_redriven(const struct message *m)
+{
+    for (uint8_t i = 0; m->trail != NULL && i < m->trail->count; i++)
+        if (m->trail->events[i].kind == TRAIL_REDRIVEN)
+            return true;
+    return false;
 }
 
 /* What is confirmed and was not tried to finish lives, or is dead. */
@@ -145,7 +202,7 @@ lives_before(const struct queue *q, const struct pulled *other, const struct pul
     if (other->told_us == 0 || uuid_compare(&other->id, &m->id) >= 0)
         return false;
     const struct message *earlier = queue_message(q, &other->id);
-    return earlier != NULL && earlier->place != PLACE_DEAD;
+    return earlier != NULL && earlier->place != PLACE_DEAD && !was_redriven(earlier);
 }
 
 /* Against the others of its key, when it is given at begin_ms. */
@@ -157,9 +214,10 @@ check_key(struct sim *s,
 {
     const struct state *state = replica_state(s->nodes[conn->node].replica);
     const struct queue *q = state_queue_by_name(state, slice_from_text(PULL_QUEUE));
-    bool is_ordered = pull_key_mode(s) == KEY_MODE_ORDERED;
-    bool is_limited =
-        pull_key_mode(s) == KEY_MODE_LIMIT && s->options.mode == MODE_KILLS;
+    bool is_ordered = pull_world(s).key_mode == KEY_MODE_ORDERED;
+    bool is_limited = pull_world(s).key_mode == KEY_MODE_LIMIT &&
+                      s->options.mode == MODE_KILLS &&
+                      pull_world(s).retention_secs == 0; /* expiry ends leases */
     unsigned long long key = key_of(s, m);
     for (uint64_t i = 2 - key % 2; q != NULL && i <= s->pulls->count; i += 2) {
         const struct pulled *other = &s->pulls->all[i - 1];
@@ -174,11 +232,14 @@ check_key(struct sim *s,
     }
 }
 
+/* After its last delivery it dies, and a run brings it back without a delay. */
 static void
-hold(struct pulled *m, uint64_t until_ms)
+hold(const struct sim *s, struct pulled *m, uint64_t until_ms)
 {
     m->until_ms = until_ms;
-    m->ready_ms = until_ms + 1000 * PULL_RETRY_SECS;
+    m->ready_ms = until_ms;
+    if (m->deliveries < pull_world(s).deliveries)
+        m->ready_ms += 1000 * PULL_RETRY_SECS;
 }
 
 static void
@@ -195,7 +256,7 @@ told_settle(struct sim *s, const struct sim_client *c, const struct call *call)
     if (call->verb == CALL_DELETE)
         m->is_gone = true;
     else if (call->handle_secs[0] > 0)
-        hold(m, call->results[0].until_ms);
+        hold(s, m, call->results[0].until_ms);
 }
 
 void
@@ -209,7 +270,8 @@ pull_told(struct sim *s, const struct sim_conn *conn, const struct call *call)
     s->counts.calls++;
     if (call->verb == CALL_SEND && call->results[0].code == 0) {
         struct pulled *m = &s->pulls->all[c->pull.sent - 1];
-        m->id = call->results[0].id;
+        s->counts.repeated += !uuid_is_zero(&m->id);
+        bind_id(s, m, &call->results[0].id);
         m->told_us = s->now_us;
     }
     for (uint32_t i = 0; i < call->message_count; i++) {
@@ -220,15 +282,18 @@ pull_told(struct sim *s, const struct sim_conn *conn, const struct call *call)
         sim_say(s, "c%u has p%llu until %llu ms, given %u times", c->id,
                 (unsigned long long)key_of(s, m), (unsigned long long)got->until_ms,
                 got->deliveries);
+        bind_id(s, m, &got->handle.id);
         check_given(s, m, got, call->lease_secs);
-        m->id = got->handle.id;
+        m->deliveries = got->deliveries;
         check_key(s, conn, m, got->until_ms - 1000 * call->lease_secs);
         m->given++;
-        hold(m, got->until_ms);
+        hold(s, m, got->until_ms);
         s->counts.leased++;
     }
     if (call->verb == CALL_DELETE || call->verb == CALL_EXTEND)
         told_settle(s, c, call);
+    for (uint32_t i = 0; i < call->run_count; i++)
+        runs_told(s, c, &call->runs[i]);
 }
 
 void
@@ -237,14 +302,19 @@ pull_finish(struct sim *s, const struct state *state)
     const struct queue *q = state_queue_by_name(state, slice_from_text(PULL_QUEUE));
     for (uint64_t i = 0; s->pulls != NULL && i < s->pulls->count; i++) {
         const struct pulled *m = &s->pulls->all[i];
-        bool is_there = q != NULL && queue_message(q, &m->id) != NULL;
-        if (m->told_us != 0 && !m->is_tried && !is_there)
+        bool is_there =
+            q != NULL && (queue_message(q, &m->id) != NULL ||
+                          queue_message(pull_source(state, q), &m->id) != NULL);
+        if (m->told_us != 0 && !m->is_tried && !is_there &&
+            pull_world(s).retention_secs == 0)
             sim_violation(s, "no-loss: p%llu, confirmed at %llu us, is gone",
                           (unsigned long long)i + 1, (unsigned long long)m->told_us);
         if (m->is_gone && is_there)
             sim_violation(s, "gone: p%llu was finished and is there",
                           (unsigned long long)i + 1);
     }
+    if (q != NULL)
+        runs_finish(s, pull_source(state, q));
 }
 
 void

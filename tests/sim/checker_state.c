@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "checker.h"
 #include "client.h"
+#include "queue/level.h"
 
 #include <assert.h>
 #include <string.h>
@@ -126,6 +127,7 @@ checker_node(struct checker *k, struct sim *s, struct sim_node *n)
     char fault[STATE_FAULT_BYTES];
     if (!state_check(state, fault))
         sim_violation(s, "node %u: state_check: %s", n->id, fault);
+    runs_look(s, state);
     const char *what = broker_check(replica_broker(n->replica));
     if (what != NULL)
         sim_violation(s, "node %u: broker_check: %s", n->id, what);
@@ -138,6 +140,33 @@ checker_node(struct checker *k, struct sim *s, struct sim_node *n)
                           (unsigned long long)log.applied_index);
         checker_digest(k, s, n);
     }
+}
+
+/* --- level --- */
+
+static bool
+is_of_first_level(const struct record *record)
+{
+    if (record->type == RECORD_PUBLISH)
+        return message_fields_level(&record->publish.fields) == HF_LEVEL_FIRST &&
+               record->publish.dedup.size == 0;
+    if (record->type == RECORD_QUEUE_CREATE)
+        return record->create.named == 0;
+    return record->type < RECORD_LEVEL;
+}
+
+void __real_entry_add(struct bytes *out, const struct record *record);
+void __wrap_entry_add(struct bytes *out, const struct record *record);
+
+/* A cluster whose level was not raised writes only what the first version reads. Of
+ * images the loader asks the same. */
+void
+__wrap_entry_add(struct bytes *out, const struct record *record)
+{
+    if (!checker_world()->is_newest && !is_of_first_level(record))
+        sim_violation(checker_world(), "level: a record of type %u is too new",
+                      record->type);
+    __real_entry_add(out, record);
 }
 
 /* --- service --- */

@@ -1,9 +1,11 @@
 /* Clients of the pull API: each sends messages to a queue of their own, receives some
  * with a lease, and finishes them, gives them back, keeps them longer or forgets them;
- * and uses handles that are over. What they may be told is in checker_pull.c. */
+ * uses handles that are over, repeats sends, and starts, lists and cancels runs. What they
+ * may be told is in checker_pull.c and checker_run.c. */
 #include "client.h"
 
 #include "broker/broker.h"
+#include "broker/runner.h"
 #include "queue/level.h"
 
 #include <assert.h>
@@ -23,10 +25,21 @@ has_queue(struct sim *s)
     if (state_queue_by_name(replica_state(n->replica), spec.name) != NULL)
         return true;
     settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
-    spec.settings[SETTING_MAX_DELIVERIES] = PULL_DELIVERIES;
+    struct pull_world world = pull_world(s);
+    struct slice dead_name = slice_from_text(PULL_DEAD_QUEUE);
+    const struct queue *dead =
+        state_queue_by_name(replica_state(n->replica), dead_name);
+    if (dead != NULL)
+        spec.settings[SETTING_DEAD_LETTERS_TO] = dead->number;
+    else if (world.kind == RUN_MOVE)
+        spec.name = dead_name; /* that one first */
+    spec.settings[SETTING_MAX_DELIVERIES] = world.deliveries;
+    spec.settings[SETTING_RETENTION_SECS] = world.retention_secs;
+    spec.settings[SETTING_DEDUP_WINDOW_SECS] =
+        setting_info(SETTING_DEDUP_WINDOW_SECS)->most;
     spec.settings[SETTING_RETRY_DELAY_SECS] = PULL_RETRY_SECS;
     spec.settings[SETTING_RETRY_DELAY_MAX_SECS] = PULL_RETRY_SECS;
-    spec.settings[SETTING_KEY_MODE] = pull_key_mode(s);
+    spec.settings[SETTING_KEY_MODE] = world.key_mode;
     if (broker_create_queue(b, &spec, &batch) == ST_OK)
         sim_node_wake(s, n);
     return false;
@@ -41,17 +54,49 @@ call_about(const struct sim_client *c, enum call_verb verb)
 }
 
 static struct call *
-make_send(struct sim *s, struct sim_client *c)
+make_send(struct sim *s, struct sim_client *c, uint64_t key)
 {
     struct call *call = call_about(c, CALL_SEND);
-    call->send->has_delay = sim_chance(s, 100);
-    if (call->send->has_delay)
-        call->send->publish.fields.delay_secs = (uint32_t)sim_range(s, 1, 2);
-    call->send->publish.fields.type = 1;
-    call->send->publish.fields.key_size = PULL_KEY_BYTES;
-    call->send->publish.body =
-        pull_publish(s, c, call->send->publish.fields.delay_secs);
+    c->pull.sent = key;
+    c->pull.is_unsure = true;
+    pull_fill(s, key, call->send);
     return call;
+}
+
+static uint32_t
+some_rate(struct sim *s)
+{
+    return sim_chance(s, 300) ? 0 : (uint32_t)sim_range(s, 2, 12);
+}
+
+static struct call *
+make_move(struct sim *s, struct sim_client *c)
+{
+    enum call_verb verb = sim_chance(s, 400)   ? CALL_MOVE_START
+                          : sim_chance(s, 300) ? CALL_MOVE_CANCEL
+                                               : CALL_MOVE_LIST;
+    struct call *call =
+        call_new(verb, c->conn->number, slice_from_text(PULL_DEAD_QUEUE), 0);
+    assert(call != NULL);
+    call->count = CALL_RUNS;
+    call->rate = some_rate(s);
+    call->run = c->pull.run.id;
+    if (verb == CALL_MOVE_START)
+        pull_try_run(s);
+    return call;
+}
+
+/* No call starts a redrive: the node is asked, as by an operator. */
+static void
+start_redrive(struct sim *s)
+{
+    struct sim_node *n = sim_leader(s);
+    const struct queue *q =
+        state_queue_by_name(replica_state(n->replica), slice_from_text(PULL_QUEUE));
+    struct run_spec spec = {.kind = RUN_REDRIVE, .rate = some_rate(s)};
+    if (broker_start_run(replica_broker(n->replica), q, &spec) == 0)
+        pull_try_run(s);
+    sim_node_wake(s, n);
 }
 
 static struct call *
@@ -85,12 +130,23 @@ static void
 ask(struct sim *s, struct sim_client *c)
 {
     struct call *call;
-    if (c->pull.has_handle && s->now_us < c->pull.busy_until_us)
+    struct pull_world world = pull_world(s);
+    bool is_for_run =
+        world.has_runs && !s->is_stopping && c->pull.sent != 0 && sim_chance(s, 80);
+    if (is_for_run && world.kind == RUN_REDRIVE && has_queue(s))
+        start_redrive(s);
+    if (is_for_run && world.kind == RUN_MOVE)
+        call = make_move(s, c);
+    else if (c->pull.has_handle && s->now_us < c->pull.busy_until_us)
         return;
-    if (c->pull.has_handle && sim_chance(s, 900))
+    else if (c->pull.has_handle && sim_chance(s, world.has_runs ? 600 : 900))
         call = make_settle(s, c);
+    else if (c->pull.sent != 0 && sim_chance(s, c->pull.is_unsure ? 700 : 100))
+        call = make_send(s, c, c->pull.sent);
     else if (!s->is_stopping && pull_is_short(s))
-        call = make_send(s, c);
+        call = make_send(
+            s, c,
+            pull_publish(s, sim_chance(s, 100) ? (uint32_t)sim_range(s, 1, 2) : 0));
     else
         call = make_receive(s, c);
     c->pull.conn = c->conn->number;
@@ -136,5 +192,9 @@ pull_got(struct sim *s, struct sim_client *c, const struct call *call)
         c->pull.handle.lease = call->results[0].lease;
     } else if (call->verb == CALL_DELETE) {
         c->pull.has_handle = false;
+    } else if (call->verb == CALL_SEND) {
+        c->pull.is_unsure = false;
+    } else if (call->run_count > 0) {
+        c->pull.run = call->runs[0];
     }
 }

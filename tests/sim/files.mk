@@ -8,6 +8,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/checker_hold.c \
 	tests/sim/checker_order.c \
 	tests/sim/checker_pull.c \
+	tests/sim/checker_run.c \
 	tests/sim/checker_state.c \
 	tests/sim/checker_told.c \
 	tests/sim/client.c tests/sim/client.h \
@@ -24,6 +25,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/link.c \
 	tests/sim/main.c \
 	tests/sim/mutant.c tests/sim/mutant.h \
+	tests/sim/mutant_pull.c \
 	tests/sim/mutant_wrap.c \
 	tests/sim/nemesis.c \
 	tests/sim/node.c \
@@ -48,6 +50,9 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=broker_take_batch,--wrap=reply_id,--wrap=batch_barrier,--wrap=clock_tick \
 	-Wl,--wrap=journal_note,--wrap=state_apply,--wrap=state_epoch,--wrap=queue_publish \
 	-Wl,--wrap=message_to_dlq,--wrap=session_end,--wrap=image_loader_finish \
+	-Wl,--wrap=message_lease,--wrap=message_redrive,--wrap=queue_create,--wrap=dedup_find \
+	-Wl,--wrap=run_takes,--wrap=run_set,--wrap=runners_begin,--wrap=timer_set \
+	-Wl,--wrap=entry_add,--wrap=batch_add_session \
 	-Wl,--wrap=message_assign,--wrap=message_move,--wrap=waiting_ready,--wrap=keys_ready
 tests_sim_holdfast_sim_LDADD = tests/sim/libsmall.a $(BROKER_LIBS) $(RAFT_LIBS)
 

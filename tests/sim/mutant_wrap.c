@@ -10,6 +10,7 @@
 #include "queue/image.h"
 #include "queue/journal_notes.h"
 #include "queue/leased.h"
+#include "queue/level.h"
 #include "queue/move.h"
 #include "queue/place.h"
 #include "queue/waiting.h"
@@ -74,6 +75,28 @@ __wrap_clock_tick(struct clock *c, uint64_t now_ms, uint64_t wall_ms)
     if (mutant_breaks(BROKEN_CLOCK) && wall_ms > c->time_ms)
         c->time_ms = wall_ms;
     __real_clock_tick(c, now_ms, wall_ms);
+}
+
+void __real_batch_add_session(struct broker *b,
+                              struct part *part,
+                              enum record_type type,
+                              const struct record_session *fields);
+void __wrap_batch_add_session(struct broker *b,
+                              struct part *part,
+                              enum record_type type,
+                              const struct record_session *fields);
+
+/* Without trails the two types do the same. */
+void
+__wrap_batch_add_session(struct broker *b,
+                         struct part *part,
+                         enum record_type type,
+                         const struct record_session *fields)
+{
+    if (mutant_breaks(BROKEN_LEVEL) && type == RECORD_SESSION_END &&
+        b->state->level < HF_LEVEL_TRAILS)
+        type = RECORD_SESSION_CLOSE;
+    __real_batch_add_session(b, part, type, fields);
 }
 
 /* --- queue --- */
@@ -177,7 +200,28 @@ __wrap_message_move(struct state *s,
         spot.deliveries = 0;
     if (is_back && mutant_breaks(BROKEN_RETRY) && event != NULL)
         spot.ready_ms = event->at_ms;
+    struct queue *from = m->queue;
+    bool is_run = event != NULL && event->kind == TRAIL_REDRIVEN && to->queue != from;
+    if (is_run && mutant_breaks(BROKEN_ANEW))
+        spot.deliveries = m->deliveries;
+    if (is_run && mutant_breaks(BROKEN_BOTH)) {
+        struct record_publish copy = message_publish(m);
+        __real_message_move(s, m, &spot, event);
+        queue_publish(s, from, &copy, blob_get(m->body));
+        return;
+    }
     __real_message_move(s, m, &spot, event);
+}
+
+/* The first that waits, if it has come back from another queue. */
+static void
+drop_a_moved(struct state *s)
+{
+    LIST_FOREACH (node, &s->queues) {
+        struct message *m = waiting_first(CONTAINER_OF(node, struct queue, in_state));
+        if (m != NULL && m->given.lease > 0 && m->given.first_ms == 0)
+            message_remove(s, m);
+    }
 }
 
 void __real_state_epoch(struct state *s, uint64_t leader, uint64_t now_ms);
@@ -199,6 +243,8 @@ __wrap_state_epoch(struct state *s, uint64_t leader, uint64_t now_ms)
         drop_a_hold(s, now_ms);
     if (mutant_breaks(BROKEN_LEASE))
         drop_a_lease(s, now_ms);
+    if (mutant_breaks(BROKEN_NEITHER))
+        drop_a_moved(s);
 }
 
 struct message *__real_keys_ready(const struct queue *q, uint64_t now_ms);
@@ -209,6 +255,7 @@ __wrap_keys_ready(const struct queue *q, uint64_t now_ms)
 {
     uint64_t mode = q->settings[SETTING_KEY_MODE];
     if ((mode == KEY_MODE_ORDERED && mutant_breaks(BROKEN_KEYS)) ||
+        (mode == KEY_MODE_FAIR && mutant_breaks(BROKEN_FAIR)) ||
         (mode == KEY_MODE_LIMIT && mutant_breaks(BROKEN_LIMIT)))
         return waiting_ripe(q, NULL, now_ms);
     return __real_keys_ready(q, now_ms);

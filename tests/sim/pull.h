@@ -6,12 +6,21 @@
 #include "sim.h"
 
 #define PULL_QUEUE      "pull"
+#define PULL_DEAD_QUEUE "pull-dead"
 #define PULL_KEY_BYTES  1
-#define PULL_DELIVERIES 3
 #define PULL_RETRY_SECS 1
 #define PULL_LEASE_SECS 2 /* at most */
 
 struct sim_client;
+
+/* How a world has set up the queue. */
+struct pull_world {
+    enum key_mode key_mode; /* its messages have two keys */
+    uint32_t deliveries;    /* at most */
+    uint32_t retention_secs;
+    bool has_runs;
+    enum run_kind kind; /* RUN_MOVE: dead letters go to PULL_DEAD_QUEUE */
+};
 
 /* What such a client knows. */
 struct pull_client {
@@ -22,6 +31,8 @@ struct pull_client {
     bool has_handle;
     struct call_handle handle; /* the last that it was given */
     uint32_t given;            /* the how manyth time that was, of the message */
+    bool is_unsure;            /* its last send had no answer */
+    struct queue_run run;      /* as it was told last */
 };
 
 /* client_pull.c */
@@ -30,10 +41,15 @@ void pull_got(struct sim *s, struct sim_client *c, const struct call *call);
 
 /* checker_pull.c */
 
-/* What this world makes of the two keys that its messages have. */
-enum key_mode pull_key_mode(const struct sim *s);
-/* A new message; its body, with a key of PULL_KEY_BYTES behind it. */
-struct blob *pull_publish(struct sim *s, struct sim_client *c, uint32_t delay_secs);
+struct pull_world pull_world(const struct sim *s);
+/* The queue that has the dead letters of q. */
+const struct queue *pull_source(const struct state *state, const struct queue *q);
+/* A new message; gives its key. */
+uint64_t pull_publish(struct sim *s, uint32_t delay_secs);
+/* The same each time, with the same dedupid. */
+void pull_fill(const struct sim *s, uint64_t key, struct call_send *send);
+/* A run is about to be started. */
+void pull_try_run(struct sim *s);
 /* There are few messages that may be given: the same ones are to come again. */
 bool pull_is_short(const struct sim *s);
 /* The call is about to be sent: its handle may be used up by it. */
@@ -45,5 +61,10 @@ void pull_told(struct sim *s, const struct sim_conn *conn, const struct call *ca
 /* The end: what was confirmed is there, but for what may be finished. */
 void pull_finish(struct sim *s, const struct state *state);
 void pull_free(struct sim *s);
+
+/* checker_run.c */
+void runs_told(struct sim *s, const struct sim_client *c, const struct queue_run *run);
+void runs_look(struct sim *s, const struct state *state); /* of any node, at any time */
+void runs_finish(struct sim *s, const struct queue *source);
 
 #endif

@@ -112,7 +112,7 @@ struct sim_counts {
     uint64_t published[3], no_room;
     uint64_t settled, delivered, resumed, resumes_refused, reads, admin, redriven;
     uint64_t copies, copies_delivered;
-    uint64_t calls, leased;
+    uint64_t calls, leased, repeated, moved;
 };
 
 struct sim_disk;     /* disk.c */

@@ -1,0 +1,103 @@
+/* Checker: runs. The first rules are judged when the leader moves a message, the others by
+ * what clients are told and by the nodes' states.
+ *
+ *  run-scope  only a running run moves anything, and only what was dead at its start,
+ *  run-rate   and no faster than its rate,
+ *  run-anew   the message has all its deliveries again and stands behind all others,
+ *  run-told   the count never falls, and a run that has ended stays as it is,
+ *  one-place  no message is in both queues (in neither: no-loss of checker_pull.c),
+ *  run-ends   at the end no run is running, and none has left a message behind. */
+#include "client.h"
+#include "queue/run.h"
+
+#include <string.h>
+
+static bool
+was_dead_at(const struct message *m, uint64_t at_ms)
+{
+    if (m->place == PLACE_DEAD)
+        return m->dead_ms <= at_ms;
+    return m->given.origin != 0 && m->ready_ms <= at_ms;
+}
+
+static void
+check_leaving(struct sim *s, const struct message *m, uint64_t now_ms)
+{
+    const struct queue_run *run = run_running(m->queue, pull_world(s).kind);
+    if (run == NULL || !was_dead_at(m, run->started_ms))
+        sim_violation(s, "run-scope: a message is moved that is part of no run");
+    if (run->rate != 0 &&
+        1000 * (run->moved + 1) > run->rate * (now_ms - run->started_ms))
+        sim_violation(s, "run-rate: more than %u messages a second", run->rate);
+    s->counts.moved++;
+}
+
+void __real_message_redrive(struct state *s,
+                            struct message *m,
+                            struct queue *to,
+                            uint64_t order,
+                            uint64_t now_ms);
+void __wrap_message_redrive(struct state *s,
+                            struct message *m,
+                            struct queue *to,
+                            uint64_t order,
+                            uint64_t now_ms);
+
+void
+__wrap_message_redrive(struct state *s,
+                       struct message *m,
+                       struct queue *to,
+                       uint64_t order,
+                       uint64_t now_ms)
+{
+    /* That of a follower may be higher, after a rollback. */
+    uint64_t next_order = s->journal != NULL ? to->next_order : 0;
+    if (s->journal != NULL)
+        check_leaving(checker_world(), m, now_ms);
+    __real_message_redrive(s, m, to, order, now_ms);
+    if (m->deliveries != 0 || m->order < next_order ||
+        strcmp(m->queue->name, PULL_QUEUE) != 0)
+        sim_violation(checker_world(),
+                      "run-anew: it is in %s, was given %u times, order %llu",
+                      m->queue->name, m->deliveries, (unsigned long long)m->order);
+}
+
+void
+runs_told(struct sim *s, const struct sim_client *c, const struct queue_run *run)
+{
+    const struct queue_run *before = &c->pull.run;
+    if (uuid_compare(&run->id, &before->id) != 0)
+        return;
+    bool is_same = run->state == before->state && run->moved == before->moved;
+    if (run->moved < before->moved || (before->state != RUN_RUNNING && !is_same))
+        sim_violation(
+            s, "run-told: client %u knew state %u with %llu moved, now %u with %llu",
+            c->id, before->state, (unsigned long long)before->moved, run->state,
+            (unsigned long long)run->moved);
+}
+
+void
+runs_look(struct sim *s, const struct state *state)
+{
+    const struct queue *q = state_queue_by_name(state, slice_from_text(PULL_QUEUE));
+    if (q == NULL)
+        return;
+    const struct queue *source = pull_source(state, q);
+    const struct queue_run *run = run_by_age(source, 0);
+    struct tree_node *n = tree_first(source == q ? &q->dead : &source->messages);
+    for (; n != NULL; n = tree_next(n)) {
+        const struct message *m = CONTAINER_OF(n, struct message, in_ids);
+        if (source != q && queue_message(q, &m->id) != NULL)
+            sim_violation(s, "one-place: a message is in both queues");
+        if (run != NULL && run->state == RUN_FINISHED &&
+            was_dead_at(m, run->started_ms))
+            sim_violation(s, "run-ends: a finished run has left a message behind");
+    }
+}
+
+void
+runs_finish(struct sim *s, const struct queue *source)
+{
+    if (run_running(source, pull_world(s).kind) != NULL)
+        sim_violation(s, "run-ends: a run is still running at the end");
+}
