@@ -1,8 +1,12 @@
 /* Calls: see the header. */
 #include "broker/call.h"
 
+#include "broker/dispatch.h"
 #include "broker/effects.h"
+#include "broker/expiry.h"
 #include "broker/inside.h"
+#include "broker/lease.h"
+#include "queue/leased.h"
 #include "queue/level.h"
 
 void
@@ -17,6 +21,20 @@ call_refuse(struct broker *b, struct call *call, unsigned code)
     b->refusals[code - FAILURE_FIRST]++;
     call->code = (uint16_t)code;
     call_answer(b, call, batch_barrier(b));
+}
+
+/* A lease of no time ends here. Leases that ended before this millisecond and are still
+ * there were more than a turn's share, and are left to their timer. */
+void
+call_catch_up(struct broker *b, struct part *part)
+{
+    const struct message *first = leased_first(part->queue);
+    if (first != NULL && first->until_ms == b->clock.time_ms) {
+        leases_expire(b, part);
+        dispatch(b, part);
+    }
+    if (expiry_is_due(b, part))
+        expiry_step(b, part);
 }
 
 void

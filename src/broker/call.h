@@ -27,6 +27,9 @@ void call_settle(struct broker *b, struct part *part, struct call *call);
 void call_purge(struct broker *b, struct part *part, struct call *call);
 void call_move(struct broker *b, struct part *part, struct call *call);
 void call_queue(struct broker *b, struct call *call);
+/* Ahead of a call that looks at messages: does what is due, and that no timer has done
+ * yet. */
+void call_catch_up(struct broker *b, struct part *part);
 /* tag: the last batch that the answer rests on. */
 void call_answer(struct broker *b, struct call *call, uint64_t tag);
 /* The whole of it, with a code. What it is about was not there or not possible: that

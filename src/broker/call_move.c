@@ -6,17 +6,6 @@
 #include "broker/inside.h"
 #include "broker/runner.h"
 
-static bool
-has_sources(const struct state *s, const struct queue *q)
-{
-    LIST_FOREACH (node, &s->queues) {
-        const struct queue *other = CONTAINER_OF(node, struct queue, in_state);
-        if (other->settings[SETTING_DEAD_LETTERS_TO] == q->number)
-            return true;
-    }
-    return false;
-}
-
 static unsigned
 start(struct broker *b, const struct queue *q, struct call *call)
 {
@@ -25,8 +14,9 @@ start(struct broker *b, const struct queue *q, struct call *call)
         .rate = call->rate,
         .target = slice_of(call->target, call->target_size),
     };
-    if (!has_sources(b->state, q))
+    if (!queue_is_dead_target(b->state, q))
         return FAILURE_NO_SOURCE;
+    call_catch_up(b, part_of(q));
     unsigned code = broker_start_run(b, q, &spec);
     if (code == 0)
         call->runs[call->run_count++] = *run_by_age(q, 0);

@@ -152,6 +152,7 @@ get(struct broker *b, const struct queue *q, struct call *call)
         call_refuse(b, call, FAILURE_NO_MEMORY);
         return;
     }
+    call_catch_up(b, part_of(q));
     const struct queue *target = queue_dead_target(b->state, q);
     uint64_t delayed = part_of(q)->delayed;
     uint64_t elsewhere = q->counts.held + q->counts.dead + delayed;

@@ -189,8 +189,7 @@ call_receive(struct broker *b, struct part *part, struct call *call)
         call->has_wait ? call->wait_secs : q->settings[SETTING_WAIT_SECS];
     if (wait_secs > LIMIT_WAIT_SECS)
         wait_secs = LIMIT_WAIT_SECS;
-    if (expiry_is_due(b, part))
-        expiry_step(b, part);
+    call_catch_up(b, part);
     if (!expiry_is_due(b, part) && has_any(b, q, call))
         serve(b, q, call);
     else if (wait_secs == 0)

@@ -20,7 +20,7 @@ find(const struct broker *b,
 {
     const struct call_handle *handle = &call->handles[i];
     struct message *m = queue_message(q, &handle->id);
-    if (m == NULL || m->place == PLACE_DEAD)
+    if (m == NULL || m->place == PLACE_DEAD || message_is_expired(m, b->clock.time_ms))
         return FAILURE_GONE;
     if (m->place == PLACE_HELD || m->given.lease == 0 ||
         m->given.lease != handle->lease)

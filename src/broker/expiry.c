@@ -3,6 +3,7 @@
 
 #include "base/limits.h"
 #include "broker/admin.h"
+#include "broker/dispatch.h"
 #include "broker/inside.h"
 #include "broker/operate.h"
 #include "queue/dedup.h"
@@ -51,15 +52,25 @@ before_ms(const struct broker *b, const struct queue *q, enum setting_id retenti
     return keep_ms == 0 || keep_ms >= b->clock.time_ms ? 0 : b->clock.time_ms - keep_ms;
 }
 
-/* Ids are in the order in which messages were accepted. */
+/* Ids are in the order in which messages were accepted, so those past the retention are the
+ * first ones, and one record sweeps them. One that a redrive has renewed ends that row:
+ * it and those behind it go one by one. n may be NULL. */
+static bool
+is_for_sweep(const struct tree_node *n, uint64_t accepted_before_ms)
+{
+    const struct message *m =
+        n == NULL ? NULL : CONTAINER_OF(n, struct message, in_ids);
+    return m != NULL && m->fields.received_ms < accepted_before_ms &&
+           m->given.renewed_secs == 0;
+}
+
 bool
 expiry_is_due(const struct broker *b, const struct part *part)
 {
     const struct queue *q = part->queue;
-    const struct tree_node *first = tree_first(&q->messages);
-    return q->settings[SETTING_RETENTION_SECS] != 0 && first != NULL &&
-           uuid7_ms(&CONTAINER_OF(first, struct message, in_ids)->id) <
-               before_ms(b, q, SETTING_RETENTION_SECS);
+    return q->settings[SETTING_RETENTION_SECS] != 0 &&
+           is_for_sweep(tree_first(&q->messages),
+                        before_ms(b, q, SETTING_RETENTION_SECS));
 }
 
 void
@@ -84,12 +95,14 @@ expire_alive(struct broker *b, struct part *part)
 {
     if (!expiry_is_due(b, part))
         return true;
-    struct bulk bulk = {
-        .places = SWEEP_WAITING | SWEEP_HELD,
-        .has_last = true,
-        .last = uuid7_make(before_ms(b, part->queue, SETTING_RETENTION_SECS), 0, 0),
-    };
-    return expire(b, part, &bulk);
+    uint64_t old_ms = before_ms(b, part->queue, SETTING_RETENTION_SECS);
+    struct bulk bulk = {.places = SWEEP_WAITING | SWEEP_HELD};
+    const struct tree_node *n = tree_first(&part->queue->messages);
+    for (; bulk.most < LIMIT_SWEEP_MESSAGES && is_for_sweep(n, old_ms);
+         n = tree_next(n))
+        bulk.most++;
+    expire(b, part, &bulk);
+    return !expiry_is_due(b, part);
 }
 
 /* The first one past part->dead_seen that died before, and dead_seen is where it was
@@ -134,15 +147,14 @@ expire_dead(struct broker *b, struct part *part)
     return is_done;
 }
 
-/* --- A message's own time to live --- */
+/* --- One by one: a message's own time to live, and retention behind a redrive --- */
 
 void
 expiry_remove(struct broker *b, struct part *part, struct message *m)
 {
     b->expired++;
     admin_take_away(b, part, m, ADMIN_DELMSG);
-    if (!list_is_linked(&part->in_dirty)) /* its key or its holder may go on */
-        list_push_back(&b->dirty, &part->in_dirty);
+    dispatch_soon(b, part); /* its key or its holder may go on */
 }
 
 struct message *
@@ -159,14 +171,18 @@ expiry_next_ready(struct broker *b, struct part *part, const struct message *las
 
 /* No index knows these times, so that other messages pay nothing: it looks at all. */
 static bool
-expire_by_ttl(struct broker *b, struct part *part)
+expire_one_by_one(struct broker *b, struct part *part)
 {
     const struct queue *q = part->queue;
     struct tree_node *next = message_ids_lower(&q->messages, &part->ttl_seen, true);
-    for (int looked = 0; next != NULL && q->counts.with_ttl > 0; looked++) {
+    uint64_t old_ms =
+        expiry_is_due(b, part) ? 0 : before_ms(b, q, SETTING_RETENTION_SECS);
+    for (int looked = 0; next != NULL; looked++) {
         if (looked == LIMIT_SWEEP_MESSAGES || b->expired >= TURN_EXPIRED)
             return false;
         struct message *m = CONTAINER_OF(next, struct message, in_ids);
+        if (q->counts.with_ttl == 0 && m->fields.received_ms >= old_ms)
+            break;
         next = tree_next(next);
         part->ttl_seen = m->id;
         if (message_is_expired(m, b->clock.time_ms))
@@ -178,16 +194,6 @@ expire_by_ttl(struct broker *b, struct part *part)
 
 /* --- Queues --- */
 
-static bool
-is_dead_target(const struct state *s, const struct queue *q)
-{
-    LIST_FOREACH (node, &s->queues)
-        if (CONTAINER_OF(node, struct queue, in_state)
-                ->settings[SETTING_DEAD_LETTERS_TO] == q->number)
-            return true;
-    return false;
-}
-
 bool
 expiry_delete_unused(struct broker *b, struct part *part)
 {
@@ -197,7 +203,7 @@ expiry_delete_unused(struct broker *b, struct part *part)
         !list_is_empty(&part->polls))
         part->used_ms = b->clock.time_ms;
     return part->used_ms < before_ms(b, q, SETTING_DELETE_UNUSED_SECS) &&
-           !is_dead_target(b->state, q) &&
+           !queue_is_dead_target(b->state, q) &&
            broker_delete_queue(b, slice_from_text(q->name), &batch) == ST_OK;
 }
 
@@ -221,7 +227,7 @@ expiry_step(struct broker *b, struct part *part)
     if (uuid_is_zero(&part->ttl_seen))
         is_done = expire_dead(b, part) && is_done;
     if (uuid_is_zero(&part->dead_seen))
-        is_done = expire_by_ttl(b, part) && is_done;
+        is_done = expire_one_by_one(b, part) && is_done;
     timer_set(b, &part->timers[TIMER_EXPIRY],
               b->clock.time_ms + (is_done ? EXPIRY_EVERY_MS : 1));
 }

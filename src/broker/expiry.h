@@ -16,9 +16,9 @@ void expiry_step(struct broker *b, struct part *part);
 bool expiry_is_due(const struct broker *b, const struct part *part);
 /* The next step comes at once, and what waits is handed out behind it. */
 void expiry_hurry(struct broker *b, struct part *part);
-/* Its own time to live is over (message_is_expired()): it goes. */
+/* Its time is over (message_is_expired()): it goes. */
 void expiry_remove(struct broker *b, struct part *part, struct message *m);
-/* As waiting_ready_beside(), but those go whose own time to live is over. NULL also when
+/* As waiting_ready_beside(), but those go whose time is over. NULL also when
  * these are more than a turn's share; the queue dispatches again then. */
 struct message *
 expiry_next_ready(struct broker *b, struct part *part, const struct message *last);

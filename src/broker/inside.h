@@ -34,7 +34,7 @@
 #define TURN_RIPE        4096 /* delayed messages passed over, a queue */
 #define TURN_RELEASE     4096 /* messages given back by sessions whose time is up */
 #define TURN_LEASES      2048 /* leases that end, a queue */
-#define TURN_EXPIRED     2048 /* messages whose own time to live is over */
+#define TURN_EXPIRED     2048 /* messages that expire one by one */
 #define TURN_ROWS        256  /* of statistics */
 
 #define MARK_DELAYED UINT64_MAX /* sent_mark of a message whose delay has not ended */

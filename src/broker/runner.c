@@ -205,7 +205,7 @@ walk(struct broker *b,
     struct tree_node *next = message_ids_lower(ids, &runner->seen, true);
     for (int looked = 0; next != NULL && looked < LIMIT_SWEEP_MESSAGES; looked++) {
         struct message *m = CONTAINER_OF(next, struct message, in_ids);
-        bool is_taken = run_takes(run, m);
+        bool is_taken = run_takes(run, m) && !message_is_expired(m, b->clock.time_ms);
         struct queue *to = is_taken ? run_destination(b->state, run, m) : NULL;
         next = tree_next(next);
         if (to != NULL) {

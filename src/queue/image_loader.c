@@ -312,10 +312,9 @@ load_given(struct image_loader *l, struct reader *r)
     if (m == NULL || message_was_given(m) || l->state->level < HF_LEVEL_PULL)
         return ST_CORRUPT;
     uint64_t without = digest_message(m);
-    image_given_get(r, m);
+    image_given_get(r, l->state->level, m);
     l->messages_digest += digest_message(m) - without;
-    bool is_good = reader_done(r) && message_was_given(m) &&
-                   m->given.deliveries_before <= m->deliveries;
+    bool is_good = reader_done(r) && message_was_given(m);
     return is_good ? ST_OK : ST_CORRUPT;
 }
 

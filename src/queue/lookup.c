@@ -67,6 +67,16 @@ queue_dead_target(const struct state *s, const struct queue *q)
     return number == 0 || number == q->number ? NULL : state_queue(s, number);
 }
 
+bool
+queue_is_dead_target(const struct state *s, const struct queue *q)
+{
+    LIST_FOREACH (node, &s->queues)
+        if (CONTAINER_OF(node, struct queue, in_state)
+                ->settings[SETTING_DEAD_LETTERS_TO] == q->number)
+            return true;
+    return false;
+}
+
 static int
 compare_name(const void *key, const struct tree_node *node)
 {

@@ -127,6 +127,9 @@ message_redrive(struct state *s,
     struct message_spot spot = message_waits_at(m, order, now_ms);
     if (s->level >= HF_LEVEL_SWEEPS)
         spot.deliveries = spot.given.deliveries_before = 0;
+    if (s->level >= HF_LEVEL_RUNS && now_ms > m->fields.received_ms)
+        spot.given.renewed_secs =
+            (uint32_t)((now_ms - m->fields.received_ms + 999) / 1000);
     if (to != m->queue) {
         spot.queue = to;
         spot.given.origin = 0;

@@ -334,7 +334,7 @@ bool
 message_was_given(const struct message *m)
 {
     return m->given.first_ms != 0 || m->given.lease != 0 || m->given.origin != 0 ||
-           m->given.deliveries_before != 0;
+           m->given.deliveries_before != 0 || m->given.renewed_secs != 0;
 }
 
 void
@@ -344,15 +344,21 @@ image_given_put(struct bytes *out, const struct message *m)
     bytes_put_u32(out, m->given.lease);
     bytes_put_u32(out, m->given.origin);
     bytes_put_u32(out, m->given.deliveries_before);
+    if (m->given.renewed_secs != 0)
+        bytes_put_u32(out, m->given.renewed_secs);
 }
 
 void
-image_given_get(struct reader *r, struct message *m)
+image_given_get(struct reader *r, uint32_t level, struct message *m)
 {
     m->given.first_ms = read_u64(r);
     m->given.lease = read_u32(r);
     m->given.origin = read_u32(r);
     m->given.deliveries_before = read_u32(r);
+    if (level >= HF_LEVEL_RUNS && reader_left(r) > 0)
+        m->given.renewed_secs = read_u32(r);
+    if (m->given.deliveries_before > m->deliveries)
+        r->bad = true;
 }
 
 static uint64_t
@@ -391,6 +397,8 @@ digest_message(const struct message *m)
     if (message_was_given(m)) {
         h = digest_mix(digest_mix(h, m->given.first_ms), m->given.deliveries_before);
         h = digest_mix(h, (uint64_t)m->given.lease << 32 | m->given.origin);
+        if (m->given.renewed_secs != 0)
+            h = digest_mix(h, m->given.renewed_secs);
     }
 #define MIX(number, name, least, most)                                                 \
     if (IS_WRITTEN(f, name))                                                           \

@@ -137,7 +137,7 @@ enum status image_message_get(struct reader *r,
  * own behind it, of those that have any of it. */
 bool message_was_given(const struct message *m);
 void image_given_put(struct bytes *out, const struct message *m);
-void image_given_get(struct reader *r, struct message *m);
+void image_given_get(struct reader *r, uint32_t level, struct message *m);
 
 /* One durable message, with its place. */
 uint64_t digest_message(const struct message *m);

@@ -32,7 +32,8 @@ struct given {
     uint32_t lease;  /* number of its last lease, 0: none; with the id it is a handle */
     uint32_t origin; /* number of the queue whose dead letter it was; 0: none */
     uint32_t deliveries_before; /* those of that queue */
-    uint32_t unused;            /* 0 */
+    /* From its acceptance to its last redrive, rounded up; 0 below HF_LEVEL_RUNS. */
+    uint32_t renewed_secs;
 };
 
 struct message {
@@ -169,13 +170,17 @@ message_cost_bytes(const struct message *m)
     return (uint64_t)m->body->size + 256;
 }
 
-/* Its own time to live is over. That of a dead letter does not count, wherever it is. */
+/* Its queue's retention or its own time to live is over; a redrive renews both. The time
+ * to live of a dead letter does not count, wherever it is. */
 static inline bool
 message_is_expired(const struct message *m, uint64_t now_ms)
 {
-    return m->fields.ttl_ms != 0 &&
-           m->fields.received_ms + m->fields.ttl_ms <= now_ms &&
-           m->place != PLACE_DEAD && m->given.origin == 0;
+    uint64_t since_ms = m->fields.received_ms + (uint64_t)1000 * m->given.renewed_secs;
+    uint64_t keep_ms = 1000 * m->queue->settings[SETTING_RETENTION_SECS];
+    bool has_ttl = m->fields.ttl_ms != 0 && m->given.origin == 0;
+    return ((keep_ms != 0 && since_ms + keep_ms < now_ms) ||
+            (has_ttl && since_ms + m->fields.ttl_ms <= now_ms)) &&
+           m->place != PLACE_DEAD;
 }
 
 #endif

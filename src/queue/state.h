@@ -111,6 +111,8 @@ struct queue *state_queue(const struct state *s, uint32_t number);
 struct queue *state_queue_by_name(const struct state *s, struct slice name);
 /* Where its dead letters go, instead of staying; NULL: they stay. */
 struct queue *queue_dead_target(const struct state *s, const struct queue *q);
+/* Whether any queue's dead letters come here. O(queues). */
+bool queue_is_dead_target(const struct state *s, const struct queue *q);
 /* In the order of their names: the first one from that name on (strictly: behind it),
  * and the one after a queue. */
 struct queue *state_queue_from(const struct state *s, struct slice name, bool strictly);

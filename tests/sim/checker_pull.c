@@ -51,7 +51,7 @@ pull_world(const struct sim *s)
         .has_runs = has_runs,
         .kind = bits / 8 % 2 == 0 ? RUN_MOVE : RUN_REDRIVE,
         .deliveries = has_runs ? 1 + (bits % 5 == 0) : 3,
-        .retention_secs = 0,
+        .retention_secs = bits % 3 == 2 ? 4 : 0,
     };
 }
 

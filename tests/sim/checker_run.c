@@ -90,7 +90,7 @@ runs_look(struct sim *s, const struct state *state)
         if (source != q && queue_message(q, &m->id) != NULL)
             sim_violation(s, "one-place: a message is in both queues");
         if (run != NULL && run->state == RUN_FINISHED &&
-            was_dead_at(m, run->started_ms))
+            !message_is_expired(m, run->ended_ms) && was_dead_at(m, run->started_ms))
             sim_violation(s, "run-ends: a finished run has left a message behind");
     }
 }

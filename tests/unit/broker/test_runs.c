@@ -281,6 +281,27 @@ START_TEST(calls_start_list_and_cancel_moves_of_dead_letter_queues)
 }
 END_TEST
 
+START_TEST(retention_begins_again_with_a_redrive)
+{
+    struct world w;
+    begin(&w, (enum run_kind)_i, 2);
+    set_setting(&w, SETTING_RETENTION_SECS, 100);
+    pass(&w, 1, 500000);
+    send_text(&w, "has a later id and expires first", 0);
+    pass(&w, 1, 50000);
+    ck_assert_uint_eq(start(&w, (enum run_kind)_i, 0), 0);
+    pass(&w, 1, 1);
+    state_free(through_image(w.other));
+    world_fail_over(&w);
+    pass(&w, 99, 1000);
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 2);
+    ck_assert_uint_gt(receive(&w).lease, 0);
+    pass(&w, 3, 1000);
+    ck_assert_uint_eq(receive(&w).lease, 0);
+    calls_end(&w);
+}
+END_TEST
+
 START_TEST(there_are_no_runs_below_their_level)
 {
     struct world w;
@@ -311,6 +332,7 @@ suite_runs(void)
     tcase_add_test(tc, a_run_fails_when_messages_have_nowhere_to_go);
     tcase_add_test(tc, the_last_runs_and_the_running_one_are_kept_also_in_an_image);
     tcase_add_test(tc, calls_start_list_and_cancel_moves_of_dead_letter_queues);
+    tcase_add_loop_test(tc, retention_begins_again_with_a_redrive, 0, RUN_KINDS);
     tcase_add_test(tc, there_are_no_runs_below_their_level);
     suite_add_tcase(suite, tc);
     return suite;

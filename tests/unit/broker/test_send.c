@@ -265,6 +265,38 @@ START_TEST(a_subscriber_is_not_given_what_is_expired)
 }
 END_TEST
 
+/* The first ids of a new leader are ahead of the time. */
+START_TEST(an_expired_message_is_gone_for_every_call_at_once)
+{
+    set_setting(&w, SETTING_RETENTION_SECS, 60);
+    world_commit(&w);
+    world_fail_over(&w);
+    send_text(&w, "held", 0);
+    send_text(&w, "waits", 0);
+    world_tick(&w, 59000);
+    struct call_handle handle = receive(&w);
+    world_tick(&w, 1100);
+    if (_i == 0) {
+        ck_assert_uint_eq(receive(&w).lease, 0);
+    } else if (_i == 1) {
+        ck_assert_uint_eq(delete_message(&w, &handle), FAILURE_GONE);
+    } else {
+        struct call *reply = ask(&w, call_about(CALL_QUEUE_GET, 1, 0));
+        ck_assert_uint_eq(reply->info->waiting + reply->info->held, 0);
+        parcel_free(&reply->parcel);
+    }
+}
+END_TEST
+
+START_TEST(a_lease_of_no_time_is_over_for_the_next_call)
+{
+    set_setting(&w, SETTING_LEASE_SECS, 0);
+    send_text(&w, "one", 0);
+    parcel_free(&ask(&w, call_about(CALL_RECEIVE, 2, 1))->parcel);
+    ck_assert_uint_eq(receive(&w).lease, 2);
+}
+END_TEST
+
 START_TEST(a_dead_letter_goes_so_long_after_its_death)
 {
     set_setting(&w, SETTING_MAX_DELIVERIES, 1);
@@ -303,6 +335,8 @@ suite_send(void)
     tcase_add_test(tc, who_waits_behind_many_expired_ones_gets_the_first_that_is_not);
     tcase_add_test(tc, a_subscriber_is_not_given_what_is_expired);
     tcase_add_test(tc, a_dead_letter_goes_so_long_after_its_death);
+    tcase_add_loop_test(tc, an_expired_message_is_gone_for_every_call_at_once, 0, 3);
+    tcase_add_test(tc, a_lease_of_no_time_is_over_for_the_next_call);
     suite_add_tcase(suite, tc);
     return suite;
 }
