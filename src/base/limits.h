@@ -48,7 +48,7 @@
 
 /* One connection of the pull API. What a request says is checked when it is whole, so
  * these hold for everybody. */
-#define LIMIT_HTTP_BODY_BYTES    (4u << 20)  /* a MiB of messages, escaped */
+#define LIMIT_HTTP_BODY_BYTES    (7u << 20)  /* a MiB of messages, six bytes for each */
 #define LIMIT_HTTP_UNSENT_BYTES  (64u << 10) /* then no request is begun */
 #define LIMIT_HTTP_HEAD_MS       10000       /* from the first byte of a request on */
 #define LIMIT_HTTP_REQUEST_MS    60000       /* the same, with its body */

@@ -40,6 +40,14 @@ test("what comes in at one door of any node goes out at the other, with TLS and 
   assert.equal((await sqs(two, "DeleteMessage", { ReceiptHandle: Messages[0].ReceiptHandle })).status, 200);
 });
 
+test("the longest message is taken though each of its characters is escaped", async () => {
+  const body = `{"QueueUrl":"${cluster.info.queue}","MessageBody":"${"\\u003c".repeat(1 << 20)}"}`;
+  assert.equal((await ask(0, "pull", sqsRequest(cluster.info.access_key, "SendMessage", body))).status, 200);
+  const { Messages } = await sqs(1, "ReceiveMessage", {});
+  assert.ok(Messages[0].Body === "<".repeat(1 << 20));
+  await sqs(2, "DeleteMessage", { ReceiptHandle: Messages[0].ReceiptHandle });
+});
+
 test("a poll at a follower is woken by a WebSocket client's message", async () => {
   const [one] = others(await cluster.waitLeader());
   const polled = sqs(one, "ReceiveMessage", { WaitTimeSeconds: 20 });

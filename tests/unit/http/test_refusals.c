@@ -77,7 +77,7 @@ static const struct {
     {501, false, "PATCH /none HTTP/1.1\r\n" HOST "\r\n"},
     {411, true, "POST / HTTP/1.0\r\n\r\n"},
     {417, true, "POST / HTTP/1.1\r\n" HOST "Expect: money\r\n\r\n"},
-    {413, true, "POST / HTTP/1.1\r\n" HOST "Content-Length: 4194305\r\n\r\n"},
+    {413, true, "POST / HTTP/1.1\r\n" HOST "Content-Length: 7340033\r\n\r\n"},
     {413, true,
      "POST / HTTP/1.1\r\n" HOST
      "Expect: 100-continue\r\nContent-Length: 999999999\r\n\r\n"},
@@ -176,7 +176,7 @@ START_TEST(a_body_in_chunks_is_bounded_like_others)
     rig_init(&r);
     char *mib = repeat("x", 1 << 20);
     rig_send_text(&r, "PUT /a HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n");
-    for (int i = 0; i < 4; i++) {
+    for (unsigned i = 0; i < LIMIT_HTTP_BODY_BYTES >> 20; i++) {
         rig_send_text(&r, "100000\r\n");
         rig_send_text(&r, mib);
         rig_send_text(&r, "\r\n");
