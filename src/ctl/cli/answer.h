@@ -17,7 +17,8 @@ uint64_t answer_u64(const struct json_object *o, const char *key);
 uint16_t answer_code(const struct json_object *reply);
 bool answer_bool(const struct json_object *o, const char *key);
 struct slice answer_text(const struct json_object *o, const char *key); /* escaped */
-/* The same, unescaped. Empty when it is not there; false: it is no text, or too long. */
+/* The same, unescaped; out is untouched when it is not there. False: it is no text, or
+ * too long. */
 bool
 answer_copy_text(const struct json_object *o, const char *key, char *out, size_t size);
 struct slice answer_array(const struct json_object *o, const char *key);

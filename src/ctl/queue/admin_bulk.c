@@ -357,7 +357,7 @@ print_history(const struct admin *a)
         put_time(until->value, &text);
         bytes_put_text(&text, "the lease will end");
     }
-    char said[LIMIT_REASON_BYTES + 1];
+    char said[LIMIT_REASON_BYTES + 1] = "";
     if (answer_copy_text(&a->fields, "text", said, sizeof said) && said[0] != '\0') {
         json_put_string(&w, "text", said);
         bytes_printf(&text, "\nlast reason given: %s", said);
