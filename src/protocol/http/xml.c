@@ -65,7 +65,7 @@ escape_of(uint8_t c)
     case '"':
         return "&quot;";
     case '\r': /* a reader makes LF of a bare one */
-        return "&#xD;";
+        return "&#13;";
     default:
         return NULL;
     }

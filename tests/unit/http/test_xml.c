@@ -9,7 +9,7 @@ START_TEST(text_is_escaped_and_comes_back)
     struct bytes out = {0};
     xml_put_element(&out, "Body", text);
     ck_assert_str_eq(text_of(&out),
-                     "<Body>a&lt;b&gt; &amp; &quot;c&quot;&#xD;\n\t'\xc5\xbe"
+                     "<Body>a&lt;b&gt; &amp; &quot;c&quot;&#13;\n\t'\xc5\xbe"
                      "' ]]&gt; &amp;amp;</Body>");
     struct xml_document d;
     ck_assert_int_eq(xml_read(slice_of(out.data, out.size), &d), ST_OK);

@@ -82,7 +82,7 @@ START_TEST(form_in_xml_out)
     const char *got = rig_form(&r, "Action=ReceiveMessage&QueueUrl=jobs"
                                    "&AttributeName.1=ApproximateReceiveCount");
     assert_has(got,
-               "<Body>&lt;a&gt; &amp;&#xD;&quot;\\</Body><Attribute><Name>"
+               "<Body>&lt;a&gt; &amp;&#13;&quot;\\</Body><Attribute><Name>"
                "ApproximateReceiveCount</Name><Value>1</Value></Attribute></Message>");
     char form[256];
     snprintf(form, sizeof(form), "Action=DeleteMessage&QueueUrl=jobs&ReceiptHandle=%s",
