@@ -1,10 +1,6 @@
 /* XML: writing values. Reading is in xml_read.c. */
 #include "protocol/http/xml.h"
 
-#include "base/text.h"
-
-#include <string.h>
-
 /* U+FFFE and U+FFFF: valid UTF-8, and no characters of XML. */
 static bool
 is_noncharacter(const uint8_t *at, size_t left)
@@ -12,38 +8,20 @@ is_noncharacter(const uint8_t *at, size_t left)
     return left >= 3 && at[0] == 0xef && at[1] == 0xbf && at[2] >= 0xbe;
 }
 
-static size_t
-noncharacter_at(struct slice text)
-{
-    size_t at = 0;
-    while (at < text.size) {
-        const uint8_t *lead = memchr(text.data + at, 0xef, text.size - at);
-        if (lead == NULL)
-            return text.size;
-        at = (size_t)(lead - text.data);
-        if (is_noncharacter(lead, text.size - at))
-            return at;
-        at++;
-    }
-    return at;
-}
-
-/* How many bytes at the start of text XML can carry. Runs over what JSON would not
- * escape, nearly all, in large steps. */
+/* How many bytes at the start of text XML can carry. It does not look beyond them: a
+ * text may be full of what cannot be carried. */
 static size_t
 carried_size(struct slice text)
 {
-    size_t end = noncharacter_at(text);
-    size_t at = 0;
-    for (;;) {
-        at += json_plain_size(slice_of(text.data + at, end - at));
-        if (at == end)
-            return end;
+    for (size_t at = 0; at < text.size; at++) {
         uint8_t c = text.data[at];
-        if (c < 0x20 && c != '\t' && c != '\n' && c != '\r')
+        if (c >= 0x20 && c < 0xef)
+            continue;
+        if (c < 0x20 ? c != '\t' && c != '\n' && c != '\r'
+                     : is_noncharacter(text.data + at, text.size - at))
             return at;
-        at++;
     }
+    return text.size;
 }
 
 bool

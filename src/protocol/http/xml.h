@@ -9,8 +9,9 @@
 
 #include "base/bytes.h"
 
-#define XML_LEVELS   16
-#define XML_ELEMENTS 1024
+#define XML_LEVELS     16
+#define XML_ELEMENTS   1024
+#define XML_ATTRIBUTES 1024 /* of all elements together */
 
 /* Can XML carry this text at all? Not control characters but tab, LF and CR. */
 bool xml_can_carry(struct slice text);
@@ -35,8 +36,8 @@ struct xml_document {
     struct bytes text; /* what the slices lie in */
 };
 
-/* ST_INVALID: not well formed, a DOCTYPE, or more than XML_LEVELS; ST_RANGE: more than
- * XML_ELEMENTS; ST_NOMEM. The document is empty then. */
+/* ST_INVALID: not well formed, a DOCTYPE, more than XML_LEVELS or XML_ATTRIBUTES, a tag
+ * or comment of tens of KiB; ST_RANGE: more than XML_ELEMENTS; ST_NOMEM. The document is empty then. */
 enum status xml_read(struct slice text, struct xml_document *ret_document) MUST_USE;
 void xml_document_fini(struct xml_document *document);
 

@@ -13,10 +13,11 @@
 
 #include <assert.h>
 #include <expat.h>
-#include <limits.h>
 #include <string.h>
 
 #define FIRST_ELEMENTS 16
+#define PIECE_BYTES    (16u << 10)
+#define IDLE_PIECES    4
 
 struct reading {
     XML_Parser parser;
@@ -24,6 +25,8 @@ struct reading {
     size_t capacity;            /* of the document's elements */
     size_t parents[XML_LEVELS]; /* the open elements, by their places in the list */
     unsigned depth;             /* so many */
+    size_t attribute_count;
+    unsigned idle_pieces; /* since the last element or text */
     enum status status;
 };
 
@@ -74,12 +77,14 @@ is_blank(struct slice s)
 static void
 begin_cb(void *context, const XML_Char *name, const XML_Char **attributes)
 {
-    (void)attributes;
     struct reading *r = context;
     struct xml_document *d = r->document;
     if (r->status != ST_OK)
         return;
-    if (r->depth == XML_LEVELS) {
+    r->idle_pieces = 0;
+    for (; *attributes != NULL; attributes += 2)
+        r->attribute_count++;
+    if (r->depth == XML_LEVELS || r->attribute_count > XML_ATTRIBUTES) {
         stop(r, ST_INVALID);
         return;
     }
@@ -116,6 +121,7 @@ text_cb(void *context, const XML_Char *text, int size)
     if (r->status != ST_OK || r->depth == 0 || size <= 0)
         return;
     struct xml_document *d = r->document;
+    r->idle_pieces = 0;
     size_t place = r->parents[r->depth - 1];
     struct xml_element *e = &d->elements[place];
     if (place + 1 == d->count) { /* no element in it yet: its text is the newest */
@@ -140,6 +146,8 @@ doctype_cb(void *context,
     stop(context, ST_INVALID);
 }
 
+/* In pieces, since expat makes a table of all attributes of a tag before it calls back:
+ * a tag that is too long must not come to its end. */
 static enum status
 parse(struct reading *r, struct slice text)
 {
@@ -147,10 +155,16 @@ parse(struct reading *r, struct slice text)
     XML_SetElementHandler(r->parser, begin_cb, end_cb);
     XML_SetCharacterDataHandler(r->parser, text_cb);
     XML_SetStartDoctypeDeclHandler(r->parser, doctype_cb);
-    if (XML_Parse(r->parser, (const char *)text.data, (int)text.size, 1) ==
-        XML_STATUS_OK)
-        return r->status;
-    if (r->status != ST_OK)
+    bool is_good = true;
+    for (size_t at = 0; is_good && at < text.size; at += PIECE_BYTES) {
+        bool is_last = text.size - at <= PIECE_BYTES;
+        size_t size = is_last ? text.size - at : PIECE_BYTES;
+        if (r->idle_pieces++ == IDLE_PIECES)
+            return ST_INVALID;
+        is_good = XML_Parse(r->parser, (const char *)text.data + at, (int)size,
+                            is_last) == XML_STATUS_OK;
+    }
+    if (is_good || r->status != ST_OK)
         return r->status;
     return XML_GetErrorCode(r->parser) == XML_ERROR_NO_MEMORY ? ST_NOMEM : ST_INVALID;
 }
@@ -162,8 +176,8 @@ xml_read(struct slice text, struct xml_document *ret_document)
                                                      mem_free};
     *ret_document = (struct xml_document){0};
     /* A NUL, or a mark of the byte order, would make UTF-16 of it. */
-    if (text.size == 0 || text.size > INT_MAX ||
-        memchr(text.data, 0, text.size) != NULL || !utf8_is_valid(text))
+    if (text.size == 0 || memchr(text.data, 0, text.size) != NULL ||
+        !utf8_is_valid(text))
         return ST_INVALID;
     struct reading r = {.document = ret_document};
     r.parser = XML_ParserCreate_MM("UTF-8", &memory, NULL);

@@ -148,6 +148,41 @@ START_TEST(levels_and_elements_have_their_limits)
 }
 END_TEST
 
+START_TEST(attributes_have_their_limit)
+{
+    static const unsigned counts[] = {XML_ATTRIBUTES, XML_ATTRIBUTES + 1, 100000};
+    for (size_t k = 0; k < COUNT_OF(counts); k++) {
+        struct bytes text = {0};
+        bytes_put_text(&text, "<a");
+        for (unsigned i = 0; i < counts[k]; i++)
+            bytes_printf(&text, " b%u=''", i);
+        bytes_put_text(&text, "/>");
+        mem_fail_at(0);
+        ck_assert_int_eq(status_of(slice_of(text.data, text.size)),
+                         k == 0 ? ST_OK : ST_INVALID);
+        ck_assert_uint_lt(mem_fail_at(0), 2 * XML_ATTRIBUTES); /* allocations */
+        bytes_fini(&text);
+    }
+}
+END_TEST
+
+START_TEST(a_long_text_is_read_whole)
+{
+    for (int is_cdata = 0; is_cdata <= 1; is_cdata++) {
+        struct bytes text = {0};
+        struct xml_document d;
+        bytes_put_text(&text, is_cdata ? "<a><![CDATA[" : "<a>");
+        for (int i = 0; i < 100000; i++)
+            bytes_put_text(&text, is_cdata ? "\xc3\xa4<" : "\xc3\xa4&#60;");
+        bytes_put_text(&text, is_cdata ? "]]></a>" : "</a>");
+        ck_assert_int_eq(xml_read(slice_of(text.data, text.size), &d), ST_OK);
+        ck_assert_uint_eq(d.elements[0].text.size, 300000);
+        xml_document_fini(&d);
+        bytes_fini(&text);
+    }
+}
+END_TEST
+
 START_TEST(without_memory_nothing_is_kept)
 {
     struct slice text = LITERAL("<a b='c'><d>e</d><f/></a>");
@@ -174,6 +209,8 @@ suite_xml(void)
         text_beside_elements_is_noticed,
         what_is_no_xml_or_has_a_doctype_is_refused,
         levels_and_elements_have_their_limits,
+        attributes_have_their_limit,
+        a_long_text_is_read_whole,
         without_memory_nothing_is_kept,
     };
     return suite_of("xml", tests, COUNT_OF(tests));
