@@ -15,9 +15,11 @@
 #define LIMIT_MESSAGES       1000000
 
 /* What the pull API adds. */
-#define LIMIT_LATER_SECS 604800 /* delays and retries */
-#define LIMIT_LEASE_SECS 43200
-#define LIMIT_WAIT_SECS  30 /* for messages to receive */
+#define LIMIT_LATER_SECS    604800 /* delays and retries */
+#define LIMIT_LEASE_SECS    43200
+#define LIMIT_WAIT_SECS     30 /* for messages to receive */
+/* An answer whose messages have so many bytes takes no more of them. */
+#define LIMIT_RECEIVE_BYTES (1u << 20)
 
 /* What links add. */
 #define LIMIT_SCHEDULE_SECS     3155760000u /* the longest delay: a hundred years */
@@ -48,15 +50,16 @@
 
 /* One connection of the pull API. What a request says is checked when it is whole, so
  * these hold for everybody. */
-#define LIMIT_HTTP_BODY_BYTES    (7u << 20)  /* a MiB of messages, six bytes for each */
-#define LIMIT_HTTP_UNSENT_BYTES  (64u << 10) /* then no request is begun */
-#define LIMIT_HTTP_HEAD_MS       10000       /* from the first byte of a request on */
-#define LIMIT_HTTP_REQUEST_MS    60000       /* the same, with its body */
-#define LIMIT_HTTP_IDLE_MS       120000
-/* Of a network thread, in requests whose end is not there. Above it only small ones are
- * taken. */
-#define LIMIT_HTTP_PARTIAL_BYTES (64u << 20)
-#define LIMIT_HTTP_SMALL_BYTES   (64u << 10)
+#define LIMIT_HTTP_BODY_BYTES        (7u << 20)  /* a MiB of messages, six bytes each */
+#define LIMIT_HTTP_UNSENT_BYTES      (64u << 10) /* then no request is begun */
+#define LIMIT_HTTP_HEAD_MS           10000 /* from the first byte of a request on */
+#define LIMIT_HTTP_REQUEST_MS        60000 /* the same, with its body */
+#define LIMIT_HTTP_IDLE_MS           120000
+#define LIMIT_HTTP_STRANGER_REQUESTS 100 /* before the first one that is let in */
+/* Of a network thread, in long calls that are with the core. Above it only requests with
+ * a small body are taken. */
+#define LIMIT_HTTP_ASKED_BYTES       (64u << 20)
+#define LIMIT_HTTP_SMALL_BYTES       (16u << 10)
 
 /* One connection of AMQP. */
 #define LIMIT_AMQP_FIRST_FRAME_BYTES 8192 /* until it is open */

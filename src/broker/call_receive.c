@@ -45,13 +45,21 @@ lease_secs(const struct queue *q, const struct call *call)
     return call->has_lease ? call->lease_secs : q->settings[SETTING_LEASE_SECS];
 }
 
+/* A door writes its whole answer at once, and escaping can make it six times as long. */
+static bool
+takes_more(const struct call *call)
+{
+    return call->message_count < call->entries &&
+           call_received_bytes(call) < LIMIT_RECEIVE_BYTES;
+}
+
 static uint64_t
 give(struct broker *b, const struct queue *q, struct call *call)
 {
     uint64_t secs = lease_secs(q, call);
     uint64_t tag = TAG_NONE;
     struct message *m = NULL;
-    while (call->message_count < call->entries) {
+    while (takes_more(call)) {
         m = expiry_next_ready(b, part_of(q), m);
         if (m == NULL)
             break;
@@ -67,7 +75,7 @@ show(struct broker *b, const struct queue *q, struct call *call)
 {
     const struct message *m = NULL;
     unsigned left = LIMIT_SWEEP_MESSAGES;
-    while (call->message_count < call->entries && left-- > 0 &&
+    while (takes_more(call) && left-- > 0 &&
            (m = waiting_ripe(q, m, b->clock.time_ms)) != NULL)
         if (!message_is_expired(m, b->clock.time_ms))
             describe(b, m, &call->messages[call->message_count++]);

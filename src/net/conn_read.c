@@ -175,11 +175,12 @@ fill(struct conn *c, bool *ret_is_empty, const char **ret_end)
 }
 
 /* What came before it is taken. One whose last words are on their way, or will be made,
- * is left alone: the client may have closed only its own side. */
+ * is left alone: the client may have closed only its own side. One that is busy finds its end again when it reads on; until then what it has sent is counted. */
 static void
 end_of_input(struct conn *c, const char *cause)
 {
-    if (c->state >= CONN_FLUSH || c->stream.has_said_all)
+    if (c->state >= CONN_FLUSH || c->stream.has_said_all ||
+        (c->stream.is_busy && c->is_stalled))
         return;
     if (c->is_stalled && c->rest.size > 0 && strcmp(cause, END_OF_STREAM) == 0)
         return; /* it is seen again when the rest is taken */

@@ -77,8 +77,9 @@ conn_take(struct conn *c, uint8_t *data, size_t size)
     uint64_t since_ms = s->partial.since_ms;
     uint32_t unanswered = s->unanswered_requests;
     size_t used = c->door->protocol->take(s, data, size);
-    if (s->partial.most_bytes == 0 ||
-        (s->unanswered_requests != unanswered && !s->partial.goes_on))
+    bool is_another = s->unanswered_requests != unanswered ||
+                      s->partial.most_bytes > c->reserved_bytes;
+    if (s->partial.most_bytes == 0 || (is_another && !s->partial.goes_on))
         conn_give_back(c); /* what was long is given up, or counts as a request */
     act_on(c, start);
     if (s->partial.since_ms != since_ms && conn_is_reading(c))

@@ -16,6 +16,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "parcel/call.h"
 
 #define FRESH_MOST_BYTES (4u << 20)
 #define TURN_MOST_BYTES  (8u << 20)
@@ -66,7 +67,10 @@ deliver(struct conn *c, struct parcel *parcel)
         parcel_free(parcel);
     } else {
         bool is_answer = parcel->kind == PARCEL_CALL;
+        uint64_t start = output_end(&c->stream.out);
         conn_give(c, parcel);
+        if (is_answer) /* that is work, also when the socket takes none of it */
+            c->worker->share.answered_bytes += output_end(&c->stream.out) - start;
         if (is_answer && c->is_stalled && conn_is_drained(c))
             conn_mark_ready(c);
     }
@@ -84,12 +88,16 @@ has_body(const struct parcel *parcel)
 bool
 deliver_is_enough(const struct worker *w)
 {
-    return w->counts.sent_bytes_total - w->share.sent_before >= TURN_MOST_BYTES;
+    return w->counts.sent_bytes_total - w->share.sent_before >= TURN_MOST_BYTES ||
+           w->share.answered_bytes >= TURN_MOST_BYTES;
 }
 
 static bool
 is_long(const struct parcel *parcel)
 {
+    if (parcel->kind == PARCEL_CALL)
+        return call_received_bytes(CONTAINER_OF(parcel, const struct call, parcel)) >=
+               CONN_LONG_BYTES;
     return parcel->kind == PARCEL_DELIVERY &&
            CONTAINER_OF(parcel, const struct delivery, parcel)->fields.body_size >=
                CONN_LONG_BYTES;
@@ -110,6 +118,8 @@ must_wait(const struct conn *c, const struct parcel *parcel)
 static size_t
 memory_of(const struct parcel *parcel)
 {
+    if (parcel->kind == PARCEL_CALL)
+        return sizeof(struct call) + MALLOC_BYTES;
     if (parcel->kind > PARCEL_REFUSED)
         return sizeof(struct delivery) + MALLOC_BYTES; /* the largest of the others */
     const struct request *r = CONTAINER_OF(parcel, const struct request, parcel);

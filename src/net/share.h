@@ -31,7 +31,8 @@ struct share {
     struct list line;
     struct list long_messages; /* connections that have room for one */
     struct timer line_timer;
-    uint64_t sent_before; /* this turn, on all sockets */
+    uint64_t sent_before;    /* this turn, on all sockets */
+    uint64_t answered_bytes; /* this turn: output that was made of calls */
 };
 
 /* For more unanswered bytes. Half of the share is enough for any one message: where it

@@ -117,6 +117,7 @@ flush_backlogs(struct worker *w)
         has_more = !list_is_empty(&w->drained) && !deliver_is_enough(w);
     }
     w->share.sent_before = w->counts.sent_bytes_total;
+    w->share.answered_bytes = 0;
 }
 
 static void

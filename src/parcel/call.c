@@ -46,3 +46,12 @@ call_fini(struct call *call)
     mem_free(call->runs);
     bytes_fini(&call->names);
 }
+
+size_t
+call_received_bytes(const struct call *call)
+{
+    size_t size = 0;
+    for (uint32_t i = 0; i < call->message_count; i++)
+        size += call->messages[i].body->size;
+    return size;
+}

@@ -177,5 +177,7 @@ struct call *call_new(enum call_verb verb,
                       uint8_t entries) MUST_USE;
 /* The same but for the call itself: parcel_free() calls it. */
 void call_fini(struct call *call);
+/* The size of the messages that it has received, or peeked at. */
+size_t call_received_bytes(const struct call *call);
 
 #endif

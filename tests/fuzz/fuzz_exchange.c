@@ -117,7 +117,7 @@ run(struct slice data, size_t piece, struct bytes *ret_out)
         bytes_put(&input, data.data, size);
         take_all(c, &input, &io);
         data = slice_of(data.data + size, data.size - size);
-        require(site.partial_bytes <= 4 * LIMIT_HTTP_BODY_BYTES);
+        require(http_conn_memory(c).held_bytes <= 4 * LIMIT_HTTP_BODY_BYTES);
         if (out.size >= strlen(CONTINUE) &&
             memcmp(out.data + out.size - strlen(CONTINUE), CONTINUE,
                    strlen(CONTINUE)) == 0)
@@ -126,7 +126,7 @@ run(struct slice data, size_t piece, struct bytes *ret_out)
         bytes_clear(&out);
     }
     http_conn_close(c, &io);
-    require(to_core.first == NULL && site.partial_bytes == 0);
+    require(to_core.first == NULL && site.asked_bytes == 0);
     http_site_fini(&site);
     bytes_fini(&out);
     bytes_fini(&input);

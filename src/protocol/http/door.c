@@ -1,7 +1,8 @@
 /* Door: a stream (wire/stream.h) around a connection of the server.
  *
  * While an exchange waits the socket is read on, so that a client that hangs up is seen.
- * Only when a request has come behind it is the socket left alone until the answer. */
+ * The socket is left alone until the answer only when a request has come behind it, or
+ * when the call is long: its memory has to count, though its client hangs up. */
 #include "protocol/http/door.h"
 
 #include "base/mem.h"
@@ -49,6 +50,20 @@ begin(struct stream *s, struct access_keys **ret_keys)
     };
 }
 
+static void
+tell_memory(struct stream *s)
+{
+    struct http_memory memory = http_conn_memory(s->state);
+    s->unanswered_bytes = memory.asked_bytes;
+    s->is_busy = memory.asked_bytes > 0;
+    s->partial.held_bytes = memory.held_bytes;
+    s->partial.most_bytes = memory.most_bytes;
+    if (memory.most_bytes == 0)
+        s->partial.since_ms = 0;
+    else if (s->partial.since_ms == 0)
+        s->partial.since_ms = s->turn->now_ms;
+}
+
 /* has_rest: something was left. */
 static void
 finish(struct stream *s, struct access_keys *keys, bool has_rest)
@@ -59,7 +74,7 @@ finish(struct stream *s, struct access_keys *keys, bool has_rest)
     /* Only who signed well can make the core do something. */
     s->is_known = s->is_known || is_waiting;
     s->unanswered_requests = !is_waiting ? 0 : has_rest ? LIMIT_UNANSWERED_REQUESTS : 1;
-    s->partial.held_bytes = http_conn_held_bytes(c);
+    tell_memory(s);
     s->due_ms = http_conn_deadline(c);
     if (http_conn_is_over(c) && s->ending == ENDING_NONE)
         s->ending = ENDING_ANSWERED;

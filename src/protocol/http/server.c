@@ -37,14 +37,16 @@ struct http_conn {
     size_t door; /* of the exchange, by its place in the site; NO_DOOR */
     enum conn_state state;
     bool is_tls;
-    bool has_begun;     /* the first byte of a request is there */
+    bool has_begun; /* the first byte of a request is there */
+    bool has_called;
     bool has_left_call; /* with the core, and its client was told an end */
     struct http_framing framing;
     struct http_chunks chunks;
-    size_t head_size;     /* in partial */
-    size_t charged_bytes; /* of partial, to the site */
-    uint64_t begun_ms;    /* the request, or the state */
-    struct bytes partial; /* the head, and the body so far */
+    size_t head_size;           /* in partial */
+    size_t asked_bytes;         /* of the call that is with the core, if it is long */
+    unsigned stranger_requests; /* that were answered before the first call */
+    uint64_t begun_ms;          /* the request, or the state */
+    struct bytes partial;       /* the head, and the body so far */
     struct bytes notes;
 };
 
@@ -63,18 +65,12 @@ http_conn_new(struct http_site *site, uint64_t number, bool is_tls, uint64_t now
 }
 
 static void
-charge_partial(struct http_conn *c)
-{
-    c->site->partial_bytes += c->partial.capacity - c->charged_bytes;
-    c->charged_bytes = c->partial.capacity;
-}
-
-static void
 set_state(struct http_conn *c, enum conn_state state, const struct http_io *io)
 {
     if (state != CONN_BODY) {
         bytes_fini(&c->partial);
-        charge_partial(c);
+        c->site->asked_bytes -= c->asked_bytes;
+        c->asked_bytes = 0;
         c->begun_ms = io->now_ms;
         c->has_begun = false;
     }
@@ -146,6 +142,8 @@ refuse(struct http_conn *c,
 static void
 answer_now(struct http_conn *c, struct http_exchange *x, struct http_io *io)
 {
+    if (!c->has_called && ++c->stranger_requests == LIMIT_HTTP_STRANGER_REQUESTS)
+        c->framing.keeps_alive = false;
     finish(c, x, io);
     c->door = NO_DOOR;
     set_state(c, c->framing.keeps_alive ? CONN_HEAD : CONN_OVER, io);
@@ -166,10 +164,28 @@ answer_by_server(const struct http_site *site, struct http_exchange *x)
     return true;
 }
 
+/* What a long call keeps in memory until it is answered; else 0. A poll is never long:
+ * others would wait for its room. */
+static size_t
+long_call_bytes(const struct call *call, const struct bytes *notes)
+{
+    size_t size = notes->size;
+    for (unsigned i = 0; call->send != NULL && i < call->entries; i++)
+        size += call->send[i].publish.body->size;
+    return size > LIMIT_HTTP_SMALL_BYTES && call->verb != CALL_RECEIVE ? size : 0;
+}
+
 /* The request is whole. */
 static void
 ask(struct http_conn *c, const struct http_request *request, struct http_io *io)
 {
+    /* The sockets make known clients wait long before this. They cannot do that with the
+     * first request of a connection. */
+    if (c->site->asked_bytes >= LIMIT_HTTP_ASKED_BYTES &&
+        request->body.size > LIMIT_HTTP_SMALL_BYTES) {
+        refuse(c, request, 503, io);
+        return;
+    }
     struct http_exchange x = exchange_of(c, request, io);
     struct call *call = NULL;
     bool is_answered = answer_by_server(c->site, &x);
@@ -184,8 +200,11 @@ ask(struct http_conn *c, const struct http_request *request, struct http_io *io)
     bytes_fini(&x.response.headers);
     bytes_fini(&x.response.body);
     c->notes = x.notes;
-    mail_chain_add(io->to_core, &call->parcel.mail);
     set_state(c, CONN_WAITS, io);
+    c->has_called = true;
+    c->asked_bytes = long_call_bytes(call, &c->notes);
+    c->site->asked_bytes += c->asked_bytes;
+    mail_chain_add(io->to_core, &call->parcel.mail);
 }
 
 /* --- Bytes --- */
@@ -204,13 +223,6 @@ skip(struct slice *data, size_t size)
         *data = slice_of(data->data + size, data->size - size);
 }
 
-static bool
-is_crowded(const struct http_conn *c)
-{
-    return c->site->partial_bytes > LIMIT_HTTP_PARTIAL_BYTES &&
-           c->partial.size > LIMIT_HTTP_SMALL_BYTES;
-}
-
 /* The body is not there yet, or in chunks: the head is kept, and the body comes behind
  * it. */
 static void
@@ -219,7 +231,6 @@ begin_body(struct http_conn *c, struct slice head, bool is_first, struct http_io
     bytes_put_slice(&c->partial, head);
     c->head_size = head.size;
     c->chunks = (struct http_chunks){0};
-    charge_partial(c);
     if (c->framing.expects_continue && !c->framing.is_old && is_first)
         bytes_put_text(io->out, "HTTP/1.1 100 Continue\r\n\r\n");
     set_state(c, CONN_BODY, io);
@@ -320,8 +331,6 @@ status_of_body(enum status status)
     switch ((unsigned)status) {
     case ST_OK:
         return 0;
-    case ST_AGAIN:
-        return 503; /* no room to wait for the rest */
     case ST_RANGE:
         return 413;
     default:
@@ -333,8 +342,7 @@ static bool
 step_body(struct http_conn *c, struct slice *data, struct http_io *io)
 {
     enum status status = take_body(c, data);
-    charge_partial(c);
-    if (status == ST_AGAIN && !is_crowded(c))
+    if (status == ST_AGAIN)
         return false;
     use_partial(c, status_of_body(status), io);
     return true;
@@ -412,10 +420,16 @@ http_conn_is_waiting(const struct http_conn *c)
     return c->state == CONN_WAITS;
 }
 
-size_t
-http_conn_held_bytes(const struct http_conn *c)
+struct http_memory
+http_conn_memory(const struct http_conn *c)
 {
-    return c->partial.capacity;
+    size_t body_size =
+        c->framing.is_chunked ? LIMIT_HTTP_BODY_BYTES : (size_t)c->framing.length;
+    return (struct http_memory){
+        .held_bytes = c->partial.capacity,
+        .most_bytes = c->state == CONN_BODY ? c->head_size + body_size : 0,
+        .asked_bytes = c->asked_bytes,
+    };
 }
 
 bool

@@ -20,6 +20,13 @@ struct http_io {
     struct mail_chain *to_core; /* appended to: calls, and PARCEL_CLOSED */
 };
 
+/* What a connection occupies, for the budgets of the socket side. */
+struct http_memory {
+    size_t held_bytes;  /* of a request whose body is not whole */
+    size_t most_bytes;  /* as long as that one can become; 0: there is none */
+    size_t asked_bytes; /* of a long call that is with the core */
+};
+
 struct http_conn;
 
 /* The site must outlive it. NULL: no memory. */
@@ -39,8 +46,7 @@ bool http_conn_is_waiting(const struct http_conn *c);
 uint64_t http_conn_deadline(const struct http_conn *c);
 /* The connection has to end: a request that has begun, or waits, is told the status. */
 void http_conn_end(struct http_conn *c, unsigned status, struct http_io *io);
-/* Of a request whose end is not there. */
-size_t http_conn_held_bytes(const struct http_conn *c);
+struct http_memory http_conn_memory(const struct http_conn *c);
 /* All was said: when the output has left, the socket is to be closed, and what still comes
  * is thrown away until then. */
 bool http_conn_is_over(const struct http_conn *c);

@@ -12,7 +12,7 @@ struct http_site {
     size_t door_count;
     const char *cors_origin; /* NULL: off; else a page's origin, or "*" */
     uint64_t random;         /* ids of requests follow from it */
-    size_t partial_bytes;    /* in requests whose end is not there */
+    size_t asked_bytes;      /* in long calls that are with the core */
     struct bytes date;       /* as responses have it, of this second: */
     uint64_t date_secs;
 };

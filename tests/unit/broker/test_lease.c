@@ -177,6 +177,21 @@ START_TEST(what_is_given_back_is_not_renewed)
 }
 END_TEST
 
+START_TEST(an_answer_has_fewer_messages_when_they_are_long)
+{
+    static char text[LIMIT_RECEIVE_BYTES / 2 + 1];
+    memset(text, 'x', sizeof text - 1);
+    for (int i = 0; i < 3; i++)
+        send_text(&w, text, 0);
+    for (int i = 0; i < 3; i++) {
+        struct call *reply =
+            ask(&w, call_about(i == 0 ? CALL_PEEK : CALL_RECEIVE, 2, 10));
+        ck_assert_uint_eq(reply->message_count, i < 2 ? 2 : 1);
+        parcel_free(&reply->parcel);
+    }
+}
+END_TEST
+
 START_TEST(a_peek_changes_nothing)
 {
     send_text(&w, "one", 0);
@@ -414,6 +429,7 @@ suite_lease(void)
     tcase_add_test(tc, a_queue_that_goes_answers_who_waits);
     tcase_add_test(tc, a_queue_that_goes_answers_who_purges_it);
     tcase_add_test(tc, what_is_given_back_is_not_renewed);
+    tcase_add_test(tc, an_answer_has_fewer_messages_when_they_are_long);
     tcase_add_test(tc, a_peek_changes_nothing);
     tcase_add_test(tc, a_message_is_given_so_many_times_and_dies);
     tcase_add_test(tc, dead_letters_go_to_another_queue_while_it_is_there);

@@ -85,7 +85,7 @@ rig_fini(struct rig *r)
     parcel_chain_free(&r->to_core);
     bytes_fini(&r->out);
     bytes_fini(&r->input);
-    ck_assert_uint_eq(r->site.partial_bytes, 0);
+    ck_assert_uint_eq(r->site.asked_bytes, 0);
     http_site_fini(&r->site);
 }
 

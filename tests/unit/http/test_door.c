@@ -143,6 +143,45 @@ START_TEST(a_request_that_stops_half_way_ends_in_time)
 }
 END_TEST
 
+START_TEST(a_long_request_counts_from_its_head_to_its_answer)
+{
+    static char body[20001];
+    struct world w;
+    world_init(&w);
+    memset(body, 'x', sizeof body - 1);
+    take(&w, "POST /call HTTP/1.1\r\nHost: h\r\nContent-Length: 20000\r\n\r\n");
+    ck_assert_uint_gt(w.stream.partial.most_bytes, 20000);
+    ck_assert_uint_eq(w.stream.partial.since_ms, w.turn.now_ms);
+    take(&w, body);
+    ck_assert_uint_eq(w.stream.partial.most_bytes + w.stream.partial.since_ms, 0);
+    ck_assert_uint_eq(w.stream.unanswered_bytes, 20000);
+    ck_assert(!stream_may_ask(&w.stream));
+    w.protocol->give(&w.stream, take_parcel(&w));
+    ck_assert_uint_eq(w.stream.unanswered_bytes, 0);
+    ck_assert(stream_may_ask(&w.stream));
+    world_fini(&w);
+}
+END_TEST
+
+START_TEST(a_stranger_is_answered_only_so_many_times)
+{
+    for (int is_known = 0; is_known <= 1; is_known++) {
+        struct world w;
+        world_init(&w);
+        if (is_known) {
+            take(&w, CALL);
+            w.protocol->give(&w.stream, take_parcel(&w));
+        }
+        for (int i = 0; i < LIMIT_HTTP_STRANGER_REQUESTS; i++) {
+            ck_assert_int_eq(w.stream.ending, ENDING_NONE);
+            take(&w, "GET / HTTP/1.1\r\nHost: h\r\n\r\n");
+        }
+        ck_assert_int_eq(w.stream.ending, is_known ? ENDING_NONE : ENDING_ANSWERED);
+        world_fini(&w);
+    }
+}
+END_TEST
+
 START_TEST(who_speaks_without_tls_is_told)
 {
     struct world w;
@@ -161,6 +200,8 @@ suite_door(void)
         the_socket_rests_while_a_request_waits_behind_another,
         a_node_that_stops_tells_who_waits,
         a_request_that_stops_half_way_ends_in_time,
+        a_long_request_counts_from_its_head_to_its_answer,
+        a_stranger_is_answered_only_so_many_times,
         who_speaks_without_tls_is_told,
     };
     return suite_of("door", tests, COUNT_OF(tests));

@@ -193,16 +193,16 @@ START_TEST(a_crowd_of_long_bodies_leaves_room_for_small_ones)
 {
     struct rig r;
     rig_init(&r);
-    r.site.partial_bytes = LIMIT_HTTP_PARTIAL_BYTES; /* others' */
-    char *most = repeat("x", LIMIT_HTTP_SMALL_BYTES);
+    r.site.asked_bytes = LIMIT_HTTP_ASKED_BYTES; /* others' */
+    char *most = repeat("x", 99999);
     rig_send_text(&r, "PUT /a HTTP/1.1\r\n" HOST "Content-Length: 5\r\n\r\n12");
     rig_send_text(&r, "345");
     ck_assert_ptr_nonnull(strstr(rig_written(&r), "PUT /a 12345"));
     rig_send_text(&r, "PUT /a HTTP/1.1\r\n" HOST "Content-Length: 99999\r\n\r\n");
     rig_send_text(&r, most);
     ck_assert_ptr_nonnull(strstr(rig_written(&r), "\r\n\r\nno 503"));
-    ck_assert_uint_eq(r.site.partial_bytes, LIMIT_HTTP_PARTIAL_BYTES);
-    r.site.partial_bytes = 0;
+    ck_assert_uint_eq(r.site.asked_bytes, LIMIT_HTTP_ASKED_BYTES);
+    r.site.asked_bytes = 0;
     mem_free(most);
     rig_fini(&r);
 }
