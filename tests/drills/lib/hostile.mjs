@@ -1,0 +1,107 @@
+// Runs the cases of attacks.mjs, each against a cluster of its own, and judges what is promised in all of them: every
+// node lives on, none grows by more than GROWTH_MIB or fills its log, and a well-behaved client is served meanwhile.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { statSync } from "node:fs";
+import { Worker, isMainThread, parentPort, workerData } from "node:worker_threads";
+import { Cluster, sleep } from "../../e2e/lib.mjs";
+import { HttpConnection, outcome, sqsRequest } from "../../e2e/pull.mjs";
+import { watchGrowth } from "../../e2e/usage.mjs";
+import { attacks } from "./attacks.mjs";
+
+const GROWTH_MIB = 256;
+const LOG_KIB = 64;
+const WAIT_MS = 5000;
+const CASE_MS = 120000;
+const ATTACKER = "127.0.0.66";
+
+/** The well-behaved client. It has a thread of its own, so that it does not wait for the attacker's work. */
+async function behave({ urls, key }) {
+  const seen = { longestMs: 0, refusals: [] };
+  let isOver = false;
+  parentPort.once("message", () => { isOver = true; });
+  for (let i = 0; !isOver; i++) {
+    const began = Date.now();
+    const request = sqsRequest(key, "SendMessage", { QueueUrl: "demo", MessageBody: "well meant" });
+    const result = await HttpConnection.once(urls[i % urls.length], request).then(outcome, (error) => error.code);
+    if (result !== "200") seen.refusals.push(result);
+    seen.longestMs = Math.max(seen.longestMs, Date.now() - began);
+    await sleep(20);
+  }
+  parentPort.postMessage(seen);
+}
+
+/** What an attack has to work with. Its queue is "target". */
+class Trial {
+  connections = [];
+
+  constructor(cluster, leader) {
+    this.cluster = cluster;
+    this.key = cluster.info.access_key;
+    this.leader = cluster.info.nodes[leader - 1];
+    this.followers = cluster.info.nodes.filter((node) => node !== this.leader);
+    this.urls = [this.leader.pull, this.followers[0].pull];
+  }
+
+  sqs(action, parameters) {
+    return sqsRequest(this.key, action, { QueueUrl: "target", ...parameters });
+  }
+
+  /** A request from another address than the attacker's, which has to succeed. */
+  async expect(request) {
+    const response = await HttpConnection.once(this.leader.pull, request);
+    assert.equal(outcome(response), "200", `a good request got ${outcome(response)}`);
+    return response;
+  }
+
+  /** Connections of the attacker, to the leader and to a follower in turn. isKnown: each has made a signed request. */
+  async open(count, { isKnown = false, urls = this.urls } = {}) {
+    const first = this.connections.length;
+    for (let i = first; i < first + count; i++) this.connections.push(await HttpConnection.open(urls[i % urls.length], { localAddress: ATTACKER }));
+    const opened = this.connections.slice(first);
+    if (isKnown) await Promise.all(opened.map((c) => c.ask(this.sqs("GetQueueAttributes"))));
+    return opened;
+  }
+}
+
+async function judge(trial, attack) {
+  const { nodes } = trial.cluster.info;
+  await trial.expect(trial.sqs("CreateQueue", { QueueName: "target" }));
+  await attack.prepare?.(trial);
+  const logKiB = () => nodes.reduce((sum, node) => sum + statSync(`${node.dir}/log`).size / 1024, 0);
+  const logBefore = logKiB();
+  const growths = nodes.map((node) => watchGrowth(node.pid));
+  trial.witness = new Worker(new URL(import.meta.url), { workerData: { urls: trial.urls, key: trial.key } });
+  await attack.run(trial);
+  trial.witness.postMessage("over");
+  const [{ longestMs, refusals }] = await once(trial.witness, "message");
+  for (const node of nodes) trial.cluster.ctl(node.id, "cluster", "status");
+  const grownMiB = Math.round(Math.max(...growths.map((grown) => grown())) / 1024);
+  const logged = Math.round(logKiB() - logBefore);
+  const figures = `growth ${grownMiB} MiB, log ${logged} KiB, longest good request ${longestMs} ms, refused ${refusals.length} ${[...new Set(refusals)]}`.trim();
+  assert.ok(grownMiB <= (attack.growthMiB ?? GROWTH_MIB) && logged <= LOG_KIB && longestMs <= WAIT_MS && refusals.length === 0, figures);
+  return figures;
+}
+
+async function main(names) {
+  let failed = 0;
+  for (const name of names) assert.ok(name in attacks, `there is no case ${name}, but ${Object.keys(attacks).join(", ")}`);
+  for (const name of names) {
+    const cluster = await Cluster.up();
+    const trial = new Trial(cluster, await cluster.waitLeader());
+    try {
+      console.log(`ok ${name}: ${await Promise.race([judge(trial, attacks[name]), sleep(CASE_MS).then(() => assert.fail("it did not end"))])}`);
+    } catch (error) {
+      console.log(`FAIL ${name}: ${error.message}`);
+      failed++;
+    }
+    await trial.witness?.terminate();
+    for (const c of trial.connections) c.drop();
+    cluster.down();
+  }
+  console.log(`${names.length - failed} passed, ${failed} failed`);
+  process.exit(failed > 0 ? 1 : 0);
+}
+
+if (isMainThread) await main(process.argv.length > 2 ? process.argv.slice(2) : Object.keys(attacks));
+else await behave(workerData);
