@@ -1,0 +1,107 @@
+// tests/drills/jobs: a sender and a worker of the application at each node. A job is its number. Jobs are given out at
+// a steady rate, so that there are as many deaths of leaders on a fast machine.
+import { spawn } from "node:child_process";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { Cluster, root, sleep, until } from "../../e2e/lib.mjs";
+
+const JOBS = process.env.DRILL_SHORT ? 2000 : 10000;
+const JOBS_A_SECOND = 150;
+const KILL_EVERY_MS = 10000;
+const LEASE_SECS = 15;
+const STALL_MS = 120000; // without a job that is sent or done
+
+const applications = {
+  celery: [process.env.HOLDFAST_PYTHON ?? "/usr/bin/python3", join(root, "tests/e2e/jobs/celery_app.py")],
+  "sqs-consumer": [process.execPath, join(root, "tests/e2e/jobs/consumer_app.mjs")],
+};
+
+class Run {
+  sent = new Set();
+  done = new Set();
+  repeated = 0;
+  kills = 0;
+  progressAt = Date.now();
+  errors = ""; // the last that the programs said
+  children = [];
+
+  constructor(cluster, application) {
+    Object.assign(this, { cluster, application });
+  }
+
+  get isOver() {
+    return (this.sent.size === JOBS && this.done.size === JOBS) || Date.now() > this.progressAt + STALL_MS;
+  }
+
+  start(node, role) {
+    const { id, secret } = this.cluster.info.access_key;
+    const env = { ...process.env, AWS_ENDPOINT_URL_SQS: node.pull, AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, no_proxy: "localhost" };
+    const child = spawn(this.application[0], [this.application[1], role], { env, detached: true });
+    child.stdin.on("error", () => {}); // one that has ended is noticed by its jobs
+    child.stderr.on("data", (text) => { this.errors = (this.errors + text).slice(-4000); });
+    createInterface(child.stdout).on("line", (line) => this.note(...line.split(" ")));
+    this.children.push(child);
+    return child;
+  }
+
+  note(what, number) {
+    if (what !== "sent" && what !== "done") return;
+    if (this[what].has(number)) this.repeated++;
+    else this.progressAt = Date.now();
+    this[what].add(number);
+  }
+
+  async feed(senders) {
+    for (let number = 0; number < JOBS; number++) {
+      senders[number % senders.length].stdin.write(`${number}\n`);
+      await sleep(1000 / JOBS_A_SECOND);
+    }
+  }
+
+  async killLeaders() {
+    for (let due = Date.now() + KILL_EVERY_MS; ; due += KILL_EVERY_MS) {
+      await sleep(due - Date.now());
+      if (this.isOver) return;
+      const leader = String(await until(() => this.cluster.command("leader")));
+      await this.cluster.command("kill", leader);
+      this.kills++;
+      await sleep(1000);
+      await this.cluster.command("start", leader);
+    }
+  }
+
+  /** What must hold, by its name. */
+  async work() {
+    const { nodes } = this.cluster.info;
+    this.cluster.ctl(1, "queue", "create", "jobs", `lease-secs=${LEASE_SECS}`);
+    for (const node of nodes) this.start(node, "work");
+    await Promise.all([this.feed(nodes.map((node) => this.start(node, "send"))), this.killLeaders()]);
+    const isEmpty = await until(() => this.cluster.ctl(1, "queue", "show", "jobs").messages === 0, 4000 * LEASE_SECS, 500).catch(() => false);
+    return {
+      "leaders were killed": this.kills > 0,
+      "each job was sent": this.sent.size === JOBS,
+      "each job was done, and no other": this.done.size === this.sent.size && [...this.sent].every((number) => this.done.has(number)),
+      "nothing is left in the queue": isEmpty,
+    };
+  }
+
+  end() {
+    for (const child of this.children) if (child.exitCode === null && child.signalCode === null) process.kill(-child.pid, "SIGKILL"); // with its pool
+    this.cluster.down();
+  }
+}
+
+let [passed, failed] = [0, 0];
+for (const name of process.argv.length > 2 ? process.argv.slice(2) : Object.keys(applications)) {
+  if (!(name in applications)) throw new Error(`there is no application ${name}, but ${Object.keys(applications).join(" and ")}`);
+  const began = Date.now();
+  const run = new Run(await Cluster.up({ set: { "election-ms": 1000 } }), applications[name]);
+  const checks = await run.work().finally(() => run.end());
+  const broken = Object.keys(checks).filter((check) => !checks[check]);
+  if (broken.length > 0) console.log(`${run.errors}\nFAIL ${name}: it is not true that ${broken.join("; ")}`);
+  console.log(`${name}: ${run.sent.size} jobs sent, ${run.done.size} done, ${run.repeated} again, ${run.kills} leaders killed, ${Math.round((Date.now() - began) / 1000)} s`);
+  passed += Object.keys(checks).length - broken.length;
+  failed += broken.length;
+}
+console.log(`${passed} passed, ${failed} failed`);
+process.exit(failed > 0 ? 1 : 0);

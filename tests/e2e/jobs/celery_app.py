@@ -1,0 +1,40 @@
+"""A Celery application for tests/drills/jobs, set up as holdfast-sqs(7) says. The environment names endpoint and key.
+
+  celery_app.py work    prints "done N" for each job
+  celery_app.py send    makes a job of each number on its standard input, and prints "sent N" when it is confirmed
+"""
+import os
+import sys
+import time
+from urllib.parse import quote, urlparse
+
+from celery import Celery
+
+login = ":".join(quote(os.environ[name], safe="") for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"))
+app = Celery("jobs", broker=f"sqs://{login}@{urlparse(os.environ['AWS_ENDPOINT_URL_SQS']).netloc}//")
+app.conf.broker_transport_options = {"region": "us-east-1", "is_secure": False, "wait_time_seconds": 10}
+app.conf.worker_enable_remote_control = False
+app.conf.worker_prefetch_multiplier = 50
+app.conf.task_default_queue = "jobs"
+
+
+@app.task(name="job", acks_late=True)
+def job(number):
+    os.write(1, f"done {number}\n".encode())
+
+
+def send(number):
+    while True:
+        try:
+            return job.delay(number)
+        except Exception as error:  # Celery has given up, with an exception of any of its libraries
+            print(repr(error), file=sys.stderr)
+            time.sleep(0.2)
+
+
+if sys.argv[1] == "work":
+    app.worker_main(["--quiet", "worker", "--concurrency=2"])
+else:
+    for line in sys.stdin:
+        send(int(line))
+        print("sent", int(line), flush=True)
