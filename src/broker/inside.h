@@ -33,8 +33,8 @@
 #define TURN_ASSIGNS     4096 /* and one more for each event */
 #define TURN_RIPE        4096 /* delayed messages passed over, a queue */
 #define TURN_RELEASE     4096 /* messages given back by sessions whose time is up */
-#define TURN_LEASES      2048 /* leases that end, a queue */
 #define TURN_EXPIRED     2048 /* messages that expire one by one */
+#define TURN_LEASES      1024 /* leases that end, in all queues */
 #define TURN_ROWS        256  /* of statistics */
 
 #define MARK_DELAYED UINT64_MAX /* sent_mark of a message whose delay has not ended */
@@ -140,7 +140,8 @@ struct broker {
     bool is_memory_short;   /* broker_set_memory() */
     uint64_t messages_most; /* bytes, of all queues */
     uint64_t queue_settings[SETTING_COUNT];
-    uint32_t rows; /* of statistics that were due this turn */
+    uint32_t rows;         /* of statistics that were due this turn */
+    uint32_t leases_ended; /* this turn */
 };
 
 static inline struct part *

@@ -197,8 +197,9 @@ leases_expire(struct broker *b, struct part *part)
     uint32_t volatile_ones = 0;
     const struct message *m = leased_first(q);
     for (; m != NULL && m->until_ms <= b->clock.time_ms; m = leased_next(m)) {
-        if (durable + volatile_ones == TURN_LEASES)
+        if (b->leases_ended == TURN_LEASES)
             break;
+        b->leases_ended++;
         durable += m->fields.durability > 0;
         volatile_ones += m->fields.durability == 0;
     }

@@ -362,6 +362,28 @@ START_TEST(many_leases_that_end_at_once_come_back_in_steps)
 }
 END_TEST
 
+START_TEST(all_queues_share_the_steps_in_which_leases_end)
+{
+    create_queue(&w, "other");
+    const struct queue *other = state_queue_by_name(w.state, slice_from_text("other"));
+    for (int i = 0; i < 2 * TURN_LEASES; i++) {
+        struct slice name = slice_from_text(i % 2 == 0 ? "demo" : "other");
+        struct call *send = call_new(CALL_SEND, 1, name, 1);
+        fill_send(&send->send[0], "x");
+        broker_handle(w.b, &send->parcel);
+        broker_handle(w.b, &call_new(CALL_RECEIVE, 2, name, 1)->parcel);
+    }
+    world_commit(&w);
+    world_drain(&w);
+    world_tick(&w, 30000);
+    ck_assert_pstr_eq(world_check(&w), NULL);
+    ck_assert_uint_eq(world_queue(&w)->counts.leased + other->counts.leased,
+                      TURN_LEASES);
+    world_tick(&w, 1);
+    ck_assert_uint_eq(world_queue(&w)->counts.leased + other->counts.leased, 0);
+}
+END_TEST
+
 START_TEST(a_purge_takes_all_but_dead_letters)
 {
     set_setting(&w, SETTING_MAX_DELIVERIES, 1);
@@ -439,6 +461,7 @@ suite_lease(void)
     tcase_add_test(tc, leases_of_durability_0_are_passed_on);
     tcase_add_test(tc, sessions_and_polls_take_turns);
     tcase_add_test(tc, many_leases_that_end_at_once_come_back_in_steps);
+    tcase_add_test(tc, all_queues_share_the_steps_in_which_leases_end);
     tcase_add_test(tc, a_purge_takes_all_but_dead_letters);
     tcase_add_test(tc, a_message_that_is_too_long_is_refused_alone_or_with_all);
     tcase_add_test(tc, a_subscriber_that_drops_uses_up_deliveries_too);
