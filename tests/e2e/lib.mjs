@@ -127,9 +127,9 @@ export class Cluster {
     return { ...this.info.logins[role], role, queuetype: "distribute", ...more };
   }
 
-  /** A client that is logged in; node counts from 0. */
-  async client(role, { node = 0, ...more } = {}) {
-    const c = await Client.open(this.info.nodes[node].url, this.ca);
+  /** A client that is logged in; node counts from 0, socket has options of the package ws. */
+  async client(role, { node = 0, socket, ...more } = {}) {
+    const c = await Client.open(this.info.nodes[node].url, this.ca, socket);
     c.loginReply = await c.ask(this.login(role, more)).catch((error) => { c.drop(); throw error; }); // or it would be in the way of the next try
     if (c.loginReply.status !== "Success.") throw new Error(`login: ${JSON.stringify(c.loginReply)}`);
     return c;

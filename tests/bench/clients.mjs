@@ -1,0 +1,136 @@
+// The load of doors.mjs: a client for each door. Another door needs another entry in `clients`, and nothing else.
+//
+// A site is where the load goes: { cluster, node, queue, body, durability, nextKey() }; nextKey() may give undefined.
+// A client has
+//   inFlight          how many messages one connection has on their way at most
+//   goal              the most that a message may cost, as a ratio to the first client; optional
+//   connect(site)     a connection that has logged in, with TLS. It has
+//     publish(work)   publishes as long as work.take() gives any, and ends when all are confirmed
+//     consume(work)   receives and acknowledges, tells each with work.finish(), and ends when no more are to come
+//     close()
+import assert from "node:assert/strict";
+import { HttpConnection, elements, smqRequest, sqsRequest } from "../e2e/pull.mjs";
+
+/** A number of messages that connections share. */
+export class Work {
+  constructor(count) {
+    this.left = this.unfinished = count;
+    this.finished = new Promise((done) => { this.done = done; });
+  }
+
+  /** How many of them are the caller's. */
+  take(most) {
+    const count = Math.min(most, this.left);
+    this.left -= count;
+    return count;
+  }
+
+  finish(count) {
+    this.unfinished -= count;
+    if (this.unfinished === 0) this.done();
+  }
+}
+
+// --- WebSocket ---
+
+const WINDOW = 250;
+
+/** Gives each frame to take(). What is sent in answer to one read leaves in one write, as from a fast client. */
+function onFrames({ socket, frames }, take) {
+  const stream = socket._socket;
+  for (const frame of frames.splice(0)) take(frame);
+  socket.removeAllListeners("message").on("message", (data) => {
+    if (stream.writableCorked === 0) {
+      stream.cork();
+      setImmediate(() => stream.uncork());
+    }
+    const frame = JSON.parse(data);
+    assert.equal(frame.code, undefined, frame.status);
+    take(frame);
+  });
+}
+
+async function connectWebSocket({ cluster, node, body, durability, nextKey }) {
+  const where = { node: node.id - 1, socket: { perMessageDeflate: false } };
+  const publisher = await cluster.publisher(where);
+  return {
+    publish(work) {
+      const send = () => work.take(1) && publisher.send({ body, durability, publisherkey: nextKey() });
+      onFrames(publisher, () => { work.finish(1); send(); });
+      for (let i = 0; i < WINDOW; i++) send();
+      return work.finished;
+    },
+    async consume(work) {
+      const subscriber = await cluster.subscriber(WINDOW, where);
+      onFrames(subscriber, ({ id, status }) => (status === undefined ? subscriber.send({ id, ack: 1 }) : work.finish(1)));
+      await work.finished;
+      await subscriber.drop();
+    },
+    close: () => publisher.drop(),
+  };
+}
+
+// --- The pull API: each protocol is its requests, and where the handles are in an answer ---
+
+const entries = (items) => items.map((item, i) => ({ Id: String(i), ...item }));
+
+function sqs({ cluster, queue, body, nextKey }) {
+  const request = (action, parameters) => sqsRequest(cluster.info.access_key, action, { QueueUrl: queue, ...parameters });
+  const oneOrBatch = (action, items) => (items.length === 1 ? request(action, items[0]) : request(`${action}Batch`, { Entries: entries(items) }));
+  return {
+    hello: () => request("GetQueueAttributes"),
+    send: (count) => oneOrBatch("SendMessage", Array.from({ length: count }, () => ({ MessageBody: body, MessageGroupId: nextKey() }))),
+    receive: (count) => request("ReceiveMessage", { MaxNumberOfMessages: count, WaitTimeSeconds: 20 }),
+    handles: (text) => JSON.parse(text).Messages.map((m) => m.ReceiptHandle),
+    remove: (handles) => oneOrBatch("DeleteMessage", handles.map((ReceiptHandle) => ({ ReceiptHandle }))),
+  };
+}
+
+function smq({ cluster, queue, body }) {
+  const request = (method, path, xml) => smqRequest(cluster.info.access_key, method, `/queues/${queue}${path}`, xml);
+  const element = (name, text) => `<${name}>${text}</${name}>`;
+  const message = element("Message", element("MessageBody", body));
+  return {
+    hello: () => request("GET", ""),
+    send: (count) => request("POST", "/messages", count === 1 ? message : element("Messages", message.repeat(count))),
+    receive: (count) => request("GET", `/messages?waitseconds=20${count === 1 ? "" : `&numOfMessages=${count}`}`),
+    handles: (text) => elements(text, "ReceiptHandle"),
+    remove: (handles) => (handles.length === 1
+      ? request("DELETE", `/messages?ReceiptHandle=${handles[0]}`)
+      : request("DELETE", "/messages", element("ReceiptHandles", handles.map((handle) => element("ReceiptHandle", handle)).join("")))),
+  };
+}
+
+async function connectPull(site, protocol, batch) {
+  const connection = await HttpConnection.open(site.node.pulls, { ca: site.cluster.ca });
+  async function ask(request) {
+    const { status, text } = await connection.ask(request);
+    assert.ok(status >= 200 && status < 300 && !text.includes("SenderFault"), `${status} ${text}`);
+    return text;
+  }
+  await ask(protocol.hello());
+  return {
+    async publish(work) {
+      for (let count; (count = work.take(batch)) > 0; work.finish(count)) await ask(protocol.send(count));
+    },
+    async consume(work) {
+      for (let owed = 0; (owed += work.take(batch - owed)) > 0; ) {
+        const handles = protocol.handles(await ask(protocol.receive(owed)));
+        await ask(protocol.remove(handles));
+        work.finish(handles.length);
+        owed -= handles.length;
+      }
+    },
+    close: () => connection.drop(),
+  };
+}
+
+const pull = (protocol, batch, goal) => ({ inFlight: batch, goal, connect: (site) => connectPull(site, protocol(site), batch) });
+
+export const clients = {
+  websocket: { inFlight: WINDOW, connect: connectWebSocket },
+  "sqs-10": pull(sqs, 10, 1),
+  "smq-10": pull(smq, 10, 1),
+  "sqs-1": pull(sqs, 1, 3),
+  "smq-1": pull(smq, 1, 3),
+};

@@ -1,0 +1,144 @@
+// What each door costs, beside the WebSocket door in the same run.
+//
+//   node tests/bench/doors.mjs [--short] [--only cost|keys|idle|polls] [--clients NAME,...] [--size BYTES] [--durability N]
+//
+// Three nodes and the load (clients.mjs) share this machine; clients are at the leader, with TLS. Processor time is that
+// of all three nodes. It prints the goals and judges nothing. HOLDFAST_BIN names another build directory.
+import assert from "node:assert/strict";
+import { parseArgs } from "node:util";
+import { Cluster, sleep, until } from "../e2e/lib.mjs";
+import { HttpConnection, sqsRequest } from "../e2e/pull.mjs";
+import { processorUs, residentKiB } from "../e2e/usage.mjs";
+import { Work, clients } from "./clients.mjs";
+
+const text = { type: "string" };
+const { values: options } = parseArgs({ options: { short: { type: "boolean" }, only: text, clients: text, size: text, durability: text } });
+const SCALE = options.short ? 0.1 : 1;
+const ROUNDS = options.short ? 1 : 5;
+const IN_FLIGHT = 1000; // messages of all connections together
+const COUNT = 30000 * SCALE;
+const KEYS = 100000 * SCALE;
+const CONNECTIONS = 10000 * SCALE;
+const WAKINGS = 1000 * SCALE;
+
+const chosen = (all) => options.clients?.split(",") ?? all;
+const quantile = (values, share) => [...values].sort((a, b) => a - b)[Math.floor(values.length * share)];
+const row = (name, ...cells) => console.log(name.padEnd(34) + cells.map((cell = "") => (typeof cell === "number" ? cell.toFixed(2) : cell).padStart(10)).join(""));
+const ofNodes = (site, measure) => site.cluster.info.nodes.reduce((sum, { pid }) => sum + measure(pid), 0);
+const queueCommand = (site, verb, ...more) => site.cluster.ctl(site.node.id, "queue", verb, site.queue, ...more);
+
+/** Without snapshots: they would fall into the time of any one client. */
+async function withSite(use) {
+  const cluster = await Cluster.up({ set: { "max-tasks": 2 * CONNECTIONS, "snapshot-min-bytes": 2 ** 33 } });
+  try {
+    const node = cluster.info.nodes[(await cluster.waitLeader()) - 1];
+    const site = { cluster, node, queue: cluster.info.queue, body: "x".repeat(options.size ?? 1024), durability: Number(options.durability ?? 2), nextKey: () => undefined };
+    queueCommand(site, "set", `default-durability=${site.durability}`, "lease-secs=3600");
+    await use(site);
+  } finally {
+    cluster.down();
+  }
+}
+
+/** A few at a time: the memory of many handshakes at once would stay with the nodes. */
+async function openMany(count, open) {
+  const all = [];
+  while (all.length < count) all.push(...(await Promise.all(Array.from({ length: Math.min(20, count - all.length) }, open))));
+  return all;
+}
+
+/** Fills the queue, then empties it: microseconds a message of either, and of both. */
+async function passThrough(site, client, count) {
+  const connections = await openMany(Math.ceil(IN_FLIGHT / client.inFlight), () => client.connect(site));
+  const us = {};
+  for (const phase of ["publish", "consume"]) {
+    const work = new Work(count);
+    const before = ofNodes(site, processorUs);
+    await Promise.all(connections.map((c) => c[phase](work)));
+    us[phase] = (ofNodes(site, processorUs) - before) / count;
+  }
+  await Promise.all(connections.map((c) => c.close()));
+  assert.equal(queueCommand(site, "show").messages, 0);
+  return { ...us, both: us.publish + us.consume };
+}
+
+/** The rivals take turns, when the first one has warmed the nodes. Medians; a ratio is to the first one in the same round. */
+async function compare(title, rivals, rounds) {
+  const results = rivals.map(() => []);
+  await rivals[0].run();
+  for (let round = 0; round < rounds; round++) for (const [i, { run }] of rivals.entries()) results[i].push(await run());
+  row(title, "publish", "ratio", "consume", "ratio", "both", "ratio", "goal");
+  for (const [i, { name, goal }] of rivals.entries()) {
+    const medians = (phase) => [results[i].map((us) => us[phase]), results[i].map((us, round) => us[phase] / results[0][round][phase])].map((values) => quantile(values, 0.5));
+    row(name, ...["publish", "consume", "both"].flatMap(medians), goal);
+  }
+}
+
+function cost() {
+  const rival = (site, name) => ({ name, goal: clients[name].goal, run: () => passThrough(site, clients[name], COUNT) });
+  return withSite((site) => compare("processor us a message", chosen(Object.keys(clients)).map((name) => rival(site, name)), ROUNDS));
+}
+
+/** Each key has two messages, far from each other. */
+async function keys() {
+  function run(site, client, mode) {
+    let count = 0;
+    queueCommand(site, "set", `key-mode=${mode}`);
+    return passThrough({ ...site, nextKey: () => `key${count < KEYS ? count++ : (count++ * 7919) % KEYS}` }, client, 2 * KEYS);
+  }
+  for (const name of chosen(["websocket", "sqs-10"])) {
+    const rivals = (site) => ["none", "ordered", "fair"].map((mode, i) => ({ name: mode, goal: i > 0 ? 1.3 : undefined, run: () => run(site, clients[name], mode) }));
+    await withSite((site) => compare(`${KEYS} keys, ${name}, us`, rivals(site), Math.min(ROUNDS, 3)));
+  }
+}
+
+async function idle() {
+  row(`${CONNECTIONS} idle connections`, "KiB each");
+  for (const name of chosen(Object.keys(clients).filter((each) => !each.startsWith("smq") && each !== "sqs-10"))) { // those are connections as of sqs-1
+    await withSite(async (site) => {
+      await (await clients[name].connect(site)).close(); // what a first login costs
+      const before = ofNodes(site, residentKiB);
+      const connections = await openMany(CONNECTIONS, () => clients[name].connect(site));
+      row(name, (ofNodes(site, residentKiB) - before) / CONNECTIONS);
+      await Promise.all(connections.map((c) => c.close()));
+    });
+  }
+}
+
+/** The time of a waking is from before a message is sent until a poll has it: the commit is part of it. */
+async function measurePolls(site, door, count) {
+  const request = (action, parameters) => sqsRequest(site.cluster.info.access_key, action, { QueueUrl: site.queue, ...parameters });
+  const open = () => HttpConnection.open(site.node[door], { ca: site.cluster.ca });
+  const poll = request("ReceiveMessage", { WaitTimeSeconds: 20 });
+  let wake;
+  async function keepPolling(c) {
+    for (let response; (response = await c.ask(poll)).status === 200; ) if (response.text !== "{}") wake(performance.now());
+  }
+  const before = ofNodes(site, residentKiB);
+  await openMany(count, async () => { keepPolling(await open()); });
+  await until(() => queueCommand(site, "show").polls >= 0.99 * count); // the time of some is just up
+  const kib = (ofNodes(site, residentKiB) - before) / count;
+  const sender = await open();
+  const send = request("SendMessage", { MessageBody: site.body });
+  const ms = [];
+  for (; ms.length < WAKINGS; await sleep(2)) {
+    const began = performance.now();
+    const [woken] = await Promise.all([new Promise((done) => { wake = done; }), sender.ask(send)]);
+    ms.push(woken - began);
+  }
+  row(`${count} ${door === "pulls" ? "with" : "without"} TLS`, count > 1 ? kib : undefined, 20, quantile(ms, 0.5), quantile(ms, 0.99), 5);
+}
+
+async function polls() {
+  row("waiting polls", "KiB each", "goal", "p50 ms", "p99 ms", "goal");
+  for (const [door, count] of [["pulls", 1], ["pulls", CONNECTIONS], ["pull", CONNECTIONS]]) await withSite((site) => measurePolls(site, door, count));
+}
+
+const tables = { cost, keys, idle, polls };
+for (const name of chosen([])) assert.ok(name in clients, `there is no client ${name}, but ${Object.keys(clients).join(", ")}`);
+for (const name of options.only ? [options.only] : Object.keys(tables)) {
+  assert.ok(name in tables, `there is no table ${name}, but ${Object.keys(tables).join(", ")}`);
+  await tables[name]();
+  console.log("");
+}
+process.exit(0);
