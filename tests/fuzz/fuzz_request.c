@@ -113,13 +113,9 @@ check_delivery(const struct publish_fields *f)
     struct bytes out = {0};
     struct message_view view = {.fields = f->fields};
     view.fields.received_ms = 1794233033000;
-    view.fields.body_size = f->body->size - f->fields.key_size;
-    struct delivery d = {.has_id = true,
-                         .body = f->body,
-                         .body_size = view.fields.body_size,
-                         .key_size = view.fields.key_size,
-                         .type = view.fields.type,
-                         .received_ms = view.fields.received_ms};
+    view.fields.body_size =
+        f->body->size - f->fields.key_size - f->fields.attributes_size;
+    struct delivery d = {.has_id = true, .body = f->body, .fields = view.fields};
     delivery_format(&d, &out);
     require(out.size == message_frame_size(&view));
     require_object(&out);
@@ -147,7 +143,8 @@ check_publish(const struct said *m, const struct publish_fields *f)
         return;
     require(message_fields_are_good(&f->fields));
     require(f->body->size >= f->fields.key_size);
-    struct slice body = slice_of(f->body->data, f->body->size - f->fields.key_size);
+    struct slice body = slice_of(f->body->data, f->body->size - f->fields.key_size -
+                                                    f->fields.attributes_size);
     if (f->fields.type == 2)
         require(base64_is_valid(body));
     if (m->is_text && json_parse(&table, m->payload) == JSON_IS_OBJECT) {

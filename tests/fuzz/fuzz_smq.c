@@ -91,7 +91,7 @@ fill_answer(struct call *call, uint8_t how)
     call->messages = mem_calloc(1, sizeof *call->messages);
     call->message_count = 1;
     call->messages->body = blob_copy(slice_from_text("a\\u0000\\ud800"));
-    call->messages->body_size = (how & 128) != 0 ? 7 : 13;
+    call->messages->fields.body_size = (how & 128) != 0 ? 7 : 13;
 }
 
 static void

@@ -30,3 +30,8 @@ tests_fuzz_fuzz_door_SOURCES = tests/fuzz/fuzz_door.c tests/fuzz/fuzz.h \
 	tests/unit/wire/sockets.c tests/unit/wire/sockets.h
 tests_fuzz_fuzz_door_LDADD = $(PROTOCOL_LIBS)
 tests_fuzz_fuzz_door_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+
+check_PROGRAMS += tests/fuzz/fuzz-amqp
+tests_fuzz_fuzz_amqp_SOURCES = tests/fuzz/fuzz_amqp.c tests/fuzz/fuzz.h $(AMQP_RIG)
+tests_fuzz_fuzz_amqp_LDADD = src/broker/libbroker.a $(AMQP_LIBS)
+tests_fuzz_fuzz_amqp_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer

@@ -8,6 +8,7 @@ include $(srcdir)/tests/unit/base.mk
 include $(srcdir)/tests/unit/queue.mk
 include $(srcdir)/tests/unit/broker.mk
 include $(srcdir)/tests/unit/wire.mk
+include $(srcdir)/tests/unit/amqp.mk
 include $(srcdir)/tests/unit/http.mk
 include $(srcdir)/tests/unit/smq.mk
 include $(srcdir)/tests/unit/sqs.mk

@@ -28,7 +28,7 @@ add(struct content *c, struct slice name, struct slice value, enum attribute_typ
 {
     if (name.size == 0 || !utf8_is_valid(name))
         return;
-    if (type == ATTRIBUTE_TEXT && !utf8_is_valid(value))
+    if (!utf8_is_valid(value))
         type = ATTRIBUTE_BINARY;
     if (c->attributes == NULL)
         c->attributes = mem_alloc(CONTENT_ATTRIBUTES * sizeof *c->attributes);

@@ -118,6 +118,14 @@ START_TEST(a_push_has_cmd_and_csv)
 }
 END_TEST
 
+START_TEST(a_key_of_another_door_is_escaped)
+{
+    ck_assert_str_eq(
+        deliver(NULL, "", "a\"\\", 1, 0),
+        "{\"publisherkey\":\"a\\\"\\\\\",\"type\":1,\"body\":\"\",\"recdat\":0}");
+}
+END_TEST
+
 Suite *
 suite_delivery(void)
 {
@@ -127,6 +135,7 @@ suite_delivery(void)
         the_size_of_a_frame_is_that_of_its_text,
         notices_are_as_in_the_manual,
         a_push_has_cmd_and_csv,
+        a_key_of_another_door_is_escaped,
     };
     return suite_of("delivery", tests, COUNT_OF(tests));
 }

@@ -366,6 +366,32 @@ START_TEST(a_refused_publish_keeps_its_context)
 }
 END_TEST
 
+START_TEST(attributes_ttl_and_dedupid_go_with_the_message)
+{
+    struct request *r =
+        parse_text(ROLE_PUBLISHER, QUEUE_DISTRIBUTE,
+                   "{\"body\":\"b\",\"publisherkey\":\"k\",\"ttl\":7,\"dedupid\":"
+                   "\"\\u0064\",\"attributes\":{\"a\": \"\\n\"}}");
+    ck_assert(slice_equal(blob_slice(r->publish.body),
+                          slice_from_text("bk{\"a\": \"\\n\"}")));
+    ck_assert(slice_equal(publish_dedup(&r->publish), slice_from_text("d")));
+    ck_assert_uint_eq(r->publish.fields.ttl_ms, 7000);
+    parse_free(r);
+    static const struct code_case cases[] = {
+        {"{\"body\":\"\",\"attributes\":{},\"ttl\":4294967}", "0"},
+        {"{\"body\":\"\",\"attributes\":\"{}\"}", "214"},
+        {"{\"body\":\"\",\"attributes\":{\"a\":1}}", "214"},
+        {"{\"body\":\"\",\"attributes\":{\"\":\"b\"}}", "214"},
+        {"{\"body\":\"\",\"attributes\":{\"a\":\"\\ud800\"}}", "214"},
+        {"{\"body\":\"\",\"ttl\":0}", "215"},
+        {"{\"body\":\"\",\"ttl\":4294968}", "215"},
+        {"{\"body\":\"\",\"dedupid\":\"\"}", "216"},
+        {"{\"body\":\"\",\"dedupid\":\"a\",\"durability\":0}", "216"},
+    };
+    CHECK_CODES(cases, ROLE_PUBLISHER, QUEUE_DISTRIBUTE);
+}
+END_TEST
+
 Suite *
 suite_request_publish(void)
 {
@@ -389,6 +415,7 @@ suite_request_publish(void)
         other_contexts_are_101_and_not_echoed,
         contexts_have_at_most_256_bytes,
         a_refused_publish_keeps_its_context,
+        attributes_ttl_and_dedupid_go_with_the_message,
     };
     return suite_of("request_publish", tests, COUNT_OF(tests));
 }

@@ -1,6 +1,8 @@
 /* Tests of protocol/websocket/request_subscriber: ack, nack, capacity, logout. */
 #include "parse.h"
 
+#include <stdio.h>
+
 #define ROLE ROLE_SUBSCRIBER
 #define TYPE QUEUE_DISTRIBUTE
 #define ID   "\"id\":\"01a1c09f-62da-7000-a30b-0817c9a42e3f\""
@@ -167,6 +169,27 @@ START_TEST(a_copy_subscriber_may_send_nothing)
 }
 END_TEST
 
+START_TEST(a_nack_may_ask_for_a_retry_and_give_a_reason_of_one_short_line)
+{
+    char text[512];
+    (void)snprintf(text, sizeof text,
+                   "{\"ack\":0,\"retry\":3,\"reason\":\"\\u001b\\u009b%0252d\\u00e4\"}",
+                   0);
+    struct request *r = parse_text(ROLE_SUBSCRIBER, QUEUE_DISTRIBUTE, text);
+    ck_assert(r->settle.outcome == OUTCOME_RELEASE && r->settle.retry_ms == 3000);
+    ck_assert_uint_eq(r->settle.reason->size, LIMIT_REASON_BYTES - 1);
+    ck_assert_mem_eq(r->settle.reason->data, "   0", 4);
+    parse_free(r);
+    static const struct code_case cases[] = {
+        {"{\"ack\":0,\"retry\":0,\"reason\":\"\"}", "0"},
+        {"{\"ack\":1,\"retry\":\"not looked at\"}", "0"},
+        {"{\"ack\":0,\"retry\":604801}", "307"},
+        {"{\"ack\":0,\"reason\":5}", "308"},
+    };
+    CHECK_CODES(cases, ROLE_SUBSCRIBER, QUEUE_DISTRIBUTE);
+}
+END_TEST
+
 Suite *
 suite_request_subscriber(void)
 {
@@ -180,6 +203,7 @@ suite_request_subscriber(void)
         everything_else_is_304_and_the_connection_stays,
         what_is_not_json_is_100_and_ends,
         a_copy_subscriber_may_send_nothing,
+        a_nack_may_ask_for_a_retry_and_give_a_reason_of_one_short_line,
     };
     return suite_of("request_subscriber", tests, COUNT_OF(tests));
 }

@@ -1,0 +1,134 @@
+/* Fuzz target of protocol/amqp and protocol/content: a whole connection, with a real
+ * broker behind it.
+ *
+ * The first byte says whether a login is needed. Then come steps: one byte that says
+ * which, one of size, and so many bytes. Besides not crashing: all that the client is
+ * sent is whole frames, every message has a form for other doors, each request is
+ * answered, and in the end nothing is held (rig_fini()). */
+#include "base/text.h"
+#include "protocol/content/amqp_value.h"
+#include "protocol/content/content.h"
+#include "tests/fuzz/fuzz.h"
+#include "tests/unit/amqp/rig.h"
+
+enum step {
+    STEP_FRAME,
+    STEP_SASL_FRAME,
+    STEP_BYTES,
+    STEP_RUN,
+    STEP_PUBLISH_AMQP,
+    STEP_PUBLISH_OTHER,
+    STEP_OTHER_CHANNEL,
+    STEP_TURN,
+    STEP_WAIT,
+    STEP_DEAF,
+    STEP_KEY,
+    STEP_DELETE,
+    STEP_COUNT
+};
+
+static void
+check_content(const struct message *m)
+{
+    struct content c;
+    content_init(&c, m->body, &m->fields, ATTRIBUTES_NONE);
+    require(c.type == BODY_TEXT ? utf8_is_valid(c.body) : base64_is_valid(c.body));
+    require(utf8_is_valid(c.key));
+    for (size_t i = 0; i < c.attribute_count; i++) {
+        const struct attribute *a = &c.attributes[i];
+        require(utf8_is_valid(a->name));
+        require(a->type == ATTRIBUTE_BINARY || utf8_is_valid(a->value));
+    }
+    content_fini(&c);
+}
+
+static void
+check_frames(const struct bytes *heard)
+{
+    struct reader r = reader_of(slice_of(heard->data, heard->size));
+    while (reader_left(&r) > 0) {
+        struct slice head = read_slice(&r, 8);
+        struct amqp_value performative;
+        require(!r.bad);
+        if (head.data[0] == 'A')
+            continue;
+        struct slice body = read_slice(&r, __builtin_bswap32(get_u32(head.data)) - 8);
+        require(!r.bad && (body.size == 0 || amqp_read(&body, &performative)));
+    }
+}
+
+/* Of another door: data are its attributes, and its body takes several small frames. */
+static void
+publish(struct rig *r, bool is_amqp, struct slice data)
+{
+    static const uint8_t body[1200];
+    struct message_fields fields = message_fields_default();
+    struct publish_parts parts = {.body = data};
+    fields.type = is_amqp ? BODY_AMQP : BODY_TEXT;
+    fields.ttl_ms = data.size % 3 == 0 ? 1000 : 0;
+    if (!is_amqp)
+        parts = (struct publish_parts){.body = slice_of(body, sizeof body),
+                                       .attributes = data};
+    if (parts.attributes.size > 0)
+        fields.attributes_kind = data.data[0] == '{' ? ATTRIBUTES_JSON : ATTRIBUTES_SQS;
+    rig_publish(r, fields, &parts);
+}
+
+static void
+take_step(struct rig *r, enum step step, struct slice data)
+{
+    uint64_t batch;
+    switch (step) {
+    case STEP_FRAME:
+    case STEP_SASL_FRAME:
+    case STEP_OTHER_CHANNEL:
+        rig_frame(r, step == STEP_SASL_FRAME, step == STEP_OTHER_CHANNEL, data);
+        break;
+    case STEP_BYTES:
+        (void)sockets_take(&r->sockets, data);
+        break;
+    case STEP_RUN:
+        rig_run(r);
+        break;
+    case STEP_PUBLISH_AMQP:
+    case STEP_PUBLISH_OTHER:
+        publish(r, step == STEP_PUBLISH_AMQP, data);
+        break;
+    case STEP_TURN:
+        (void)rig_turn(r);
+        break;
+    case STEP_WAIT:
+        rig_wait(r, 21000);
+        break;
+    case STEP_DEAF:
+        r->is_deaf = !r->is_deaf;
+        break;
+    case STEP_KEY:
+        rig_set_key(r, "new", "secret", data.size == 0 ? "d*:publish" : "*:consume");
+        break;
+    case STEP_DELETE:
+    case STEP_COUNT:
+        (void)!broker_delete_queue(r->world.b, slice_from_text("demo"), &batch);
+        break;
+    }
+}
+
+int
+LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    static struct rig rig;
+    struct reader in = reader_of(slice_of(data, size));
+    rig_init(&rig, read_u8(&in) % 2 == 1);
+    for (int steps = 0; steps < 200 && reader_left(&in) > 0; steps++) {
+        enum step step = (enum step)(read_u8(&in) % STEP_COUNT);
+        take_step(&rig, step, read_slice(&in, read_u8(&in)));
+    }
+    rig_run(&rig);
+    check_frames(&rig.heard);
+    const struct queue *q = world_queue(&rig.world);
+    for (struct tree_node *n = q == NULL ? NULL : tree_first(&q->messages); n != NULL;
+         n = tree_next(n))
+        check_content(CONTAINER_OF(n, struct message, in_ids));
+    rig_fini(&rig);
+    return 0;
+}
