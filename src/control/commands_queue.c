@@ -168,6 +168,11 @@ describe_creation(const struct creation *c)
                        config->queue_domain);
         json_put_string(&w, "host", host);
         bytes_printf(&command->text, "; its host name is %s", host);
+    } else {
+        char path[LIMIT_QUEUE_NAME_BYTES + 2];
+        (void)snprintf(path, sizeof path, "/%s", command->argv[2]);
+        json_put_string(&w, "path", path);
+        bytes_printf(&command->text, "; its address is wss://HOST:PORT%s", path);
     }
     json_object_begin(&w, "logins");
     bytes_put_text(&command->text,

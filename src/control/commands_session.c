@@ -12,20 +12,22 @@ put_session(struct command *command, struct json_writer *w, const struct session
 {
     char since[COMMAND_TIME_BYTES];
     bool is_live = broker_session_is_live(x);
+    const char *kind = x->is_link ? "link" : "session";
     uint64_t since_ms = x->is_saved ? x->saved_ms : uuid7_ms(&x->id);
     command_time(since_ms, since);
     json_object_begin(w, NULL);
     json_put_string(w, "queue", x->queue->name);
     json_put_u64(w, "session", x->number);
+    json_put_string(w, "kind", kind);
     json_put_string(w, "state", is_live ? "connected" : "saved");
     json_put_u64(w, "since_ms", since_ms);
     json_put_u64(w, "held", x->held_count);
     json_put_u64(w, "capacity", x->capacity);
     json_object_end(w);
-    bytes_printf(&command->text, "%s%-24s %8llu  %-9s since %s  holds %u of %u",
+    bytes_printf(&command->text, "%s%-24s %8llu  %-7s  %-9s since %s  holds %u of %u",
                  command->text.size > 0 ? "\n" : "", x->queue->name,
-                 (unsigned long long)x->number, is_live ? "connected" : "saved", since,
-                 x->held_count, x->capacity);
+                 (unsigned long long)x->number, kind, is_live ? "connected" : "saved",
+                 since, x->held_count, x->capacity);
 }
 
 static void

@@ -62,6 +62,9 @@ async function freeBase() {
   throw new Error("no free ports");
 }
 
+/** What holdfastctl prints. When it fails, the error has its words. */
+export const printed = (...args) => execFileSync(program("ctl", "holdfastctl"), args, { encoding: "utf8", stdio: "pipe" });
+
 export class Cluster {
   /** dataKiB: how much the nodes may allocate (RLIMIT_DATA). */
   static async up({ nodes = 3, set = {}, dataKiB = "unlimited" } = {}) {

@@ -190,7 +190,7 @@ test("sessions are listed and ended, and their messages go to others", async () 
   const { sessions } = await done("session", "list", "--queue", "demo");
   assert.equal(sessions.length, 1);
   const { session, since_ms, ...rest } = sessions[0];
-  assert.deepEqual(rest, { queue: "demo", state: "connected", held: 1, capacity: 3 });
+  assert.deepEqual(rest, { queue: "demo", kind: "session", state: "connected", held: 1, capacity: 3 });
   assert.ok(Math.abs(since_ms - Date.now()) < 60000);
   assert.equal((await done("session", "end", String(session))).returned, 1);
   await s.closed;

@@ -1,9 +1,8 @@
 // The pull API on a cluster: messages go through its doors at any node, and a leader's death loses neither them nor
 // the leases of those who hold them. What each protocol says in detail is for tests/unit/sqs and smq.
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { after, before, test } from "node:test";
-import { Cluster, program, until } from "./lib.mjs";
+import { Cluster, printed, until } from "./lib.mjs";
 import { get, scrape, value } from "./ops.mjs";
 import { HttpConnection, smqRequest, sqsRequest } from "./pull.mjs";
 
@@ -58,8 +57,6 @@ test("a poll at a follower is woken by a WebSocket client's message", async () =
   assert.deepEqual(Messages.map((m) => m.Body), ["woken"]);
   assert.equal((await sqs(one, "DeleteMessage", { ReceiptHandle: Messages[0].ReceiptHandle })).status, 200);
 });
-
-const printed = (...args) => execFileSync(program("ctl", "holdfastctl"), args, { encoding: "utf8" });
 
 test("leases and waiting polls are counted wherever an operator looks", async () => {
   const node = cluster.info.nodes[(await cluster.waitLeader()) - 1];

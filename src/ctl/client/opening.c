@@ -159,7 +159,12 @@ read_answer(const struct opening *o, struct bytes *why)
 {
     if (memcmp(o->in.data, "HTTP/1.1 101", 12) == 0)
         return ST_OK;
-    if (memcmp(o->in.data, "HTTP/1.1 400", 12) == 0)
+    bool is_unknown = memcmp(o->in.data, "HTTP/1.1 400", 12) == 0;
+    if (is_unknown && o->target.queue[0] != '\0')
+        bytes_printf(why,
+                     "the server has no queue %s ('queue list' on a node has them)",
+                     o->target.queue);
+    else if (is_unknown)
         bytes_printf(why,
                      "the server has no queue for the host name %s: it begins with the "
                      "queue's name ('queue list' on a node has them); --host gives "

@@ -53,11 +53,12 @@ static const struct list SESSIONS = {{"session", "list"},
                                      "sessions",
                                      {{"queue", "queue", CELL_TEXT},
                                       {"session", "session", CELL_NUMBER},
+                                      {"kind", "kind", CELL_TEXT},
                                       {"state", "state", CELL_TEXT},
                                       {"since (UTC)", "since_ms", CELL_TIME},
                                       {"holds", "held", CELL_NUMBER},
                                       {"capacity", "capacity", CELL_NUMBER}},
-                                     6};
+                                     7};
 static const struct list LOGINS = {{"login", "list"},
                                    "logins",
                                    {{"queue", "queue", CELL_TEXT},

@@ -1,0 +1,259 @@
+// AMQP on a cluster, with a real client: what a queue does with a message's fields, who gets in, and what ends a link.
+// Frames in detail are for tests/unit/amqp.
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { copyFileSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { after, afterEach, before, test } from "node:test";
+import { Connection, askForTls } from "./amqp.mjs";
+import { Cluster, until } from "./lib.mjs";
+
+const dir = mkdtempSync(`${tmpdir()}/holdfast-amqp-`);
+const nodes = {};
+const opened = [];
+let cluster;
+
+/** Without an authority it is one. */
+function certificate(name, authority) {
+  const signer = authority ? ["-CA", `${authority}.pem`, "-CAkey", `${authority}.key`, "-addext", "basicConstraints=CA:false"] : [];
+  execFileSync("openssl", ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", `/CN=${name}`,
+    "-keyout", `${name}.key`, "-out", `${name}.pem`, ...signer], { cwd: dir, stdio: "pipe" });
+  return { cert: readFileSync(`${dir}/${name}.pem`), key: readFileSync(`${dir}/${name}.key`) };
+}
+
+async function findLeader(not) {
+  const id = await cluster.waitLeader(not);
+  nodes.leader = cluster.info.nodes[id - 1];
+  nodes.follower = cluster.info.nodes.find((n) => n.id !== id && n.id !== not);
+}
+
+const ctl = (...args) => cluster.ctl(nodes.leader.id, ...args);
+const newKey = (id, rule = "*:publish,consume") => ({ id, secret: ctl("key", "create", id, "--allow", rule).secret });
+const bodies = (messages) => messages.map((m) => m.body);
+
+async function open(url = nodes.follower.amqp, options = {}) {
+  const connection = await Connection.open(url, { ...options, tls: options.tls && { ca: cluster.ca, ...options.tls } });
+  opened.push(connection);
+  return connection;
+}
+
+async function links(queue, ...way) {
+  const connection = await open(...way);
+  return { connection, sender: await connection.sender(queue), receiver: await connection.receiver(queue) };
+}
+
+async function passMessage({ sender, receiver }) {
+  await sender.send({ body: "passed" });
+  const message = await receiver.receive();
+  assert.equal(message.body, "passed");
+  assert.ok(await receiver.settle(message));
+}
+
+before(async () => {
+  certificate("ours");
+  certificate("theirs");
+  copyFileSync(`${dir}/ours.pem`, `${dir}/trusted.pem`);
+  cluster = await Cluster.up({ set: { "amqp-client-ca": `${dir}/trusted.pem` } });
+  await findLeader();
+  newKey("shop", "shop*:publish,consume");
+});
+afterEach(() => opened.splice(0).forEach((connection) => connection.end()));
+after(() => {
+  rmSync(dir, { recursive: true });
+  cluster?.down();
+});
+
+// --- Messages ---
+
+for (const [name, valueOf] of [["x-opt-delivery-delay", (ms) => ms], ["x-opt-delivery-time", (ms) => new Date(Date.now() + ms)]]) {
+  test(`${name} holds a message back until then`, async () => {
+    const { sender, receiver } = await links(name);
+    for (const ms of [-1000, 3600000, 300]) await sender.send({ body: ms, message_annotations: { [name]: valueOf(ms) } });
+    assert.deepEqual(bodies([await receiver.receive(), await receiver.receive(), ...(await receiver.drain())]), [-1000, 300]);
+    await assert.rejects(sender.send({ message_annotations: { [name]: "soon" } }), /amqp:invalid-field/);
+    await passMessage({ sender, receiver });
+  });
+}
+
+test("nobody gets a message whose ttl is over", async () => {
+  const { sender, receiver } = await links("ttl");
+  await sender.send({ body: "short", ttl: 100, message_annotations: { "x-opt-delivery-delay": 200 } });
+  await sender.send({ body: "long", ttl: 2 ** 32 - 1, message_annotations: { "x-opt-delivery-delay": 200 } });
+  assert.deepEqual(bodies([await receiver.receive(), ...(await receiver.drain())]), ["long"]);
+  assert.equal(ctl("queue", "show", "ttl").messages, 1);
+});
+
+test("the higher priority goes first", async () => {
+  const { sender, receiver } = await links("priority");
+  for (const priority of [0, 3, undefined, 5, 11, 200]) await sender.send({ body: String(priority), priority });
+  assert.deepEqual(bodies(await receiver.drain()), ["11", "200", "5", "undefined", "3", "0"]);
+});
+
+for (const [kind, prefix] of [["short", ""], ["long", "g".repeat(200)]]) {
+  test(`in an ordered queue messages with one ${kind} group id come one after the other`, async () => {
+    ctl("queue", "create", kind, "key-mode=ordered");
+    const { sender, receiver } = await links(kind);
+    for (const body of ["a1", "a2", "b1", "b2"]) await sender.send({ body, group_id: prefix + body[0] });
+    const first = await receiver.drain();
+    assert.deepEqual(bodies(first), ["a1", "b1"]);
+    await receiver.settle(first[0], "released");
+    await receiver.settle(first[1]);
+    assert.deepEqual(bodies(await receiver.drain()).sort(), ["a1", "b2"]);
+  });
+}
+
+test("key-limit counts what all links hold of a group", async () => {
+  ctl("queue", "create", "limit", "key-mode=limit", "key-limit=2");
+  const { connection, sender, receiver } = await links("limit");
+  for (const body of ["a1", "a2", "a3", "b1"]) await sender.send({ body, group_id: body[0] });
+  await receiver.receive();
+  assert.deepEqual(bodies(await (await connection.receiver("limit")).drain()).sort(), ["a2", "b1"]);
+});
+
+// --- Logging in ---
+
+for (const at of ["leader", "follower"]) {
+  for (const maxVersion of ["TLSv1.2", "TLSv1.3"]) {
+    test(`${at}, ${maxVersion}: a certificate logs in as its access key, also when the TLS session is resumed`, async () => {
+      const first = await links("shop", nodes[at].amqps, { tls: { maxVersion, ...certificate("shop", "ours") } });
+      const second = await links("shop", nodes[at].amqps, { tls: { maxVersion, session: first.connection.ticket } });
+      assert.ok(second.connection.socket.isSessionReused());
+      for (const client of [first, second]) {
+        await passMessage(client);
+        await assert.rejects(client.connection.sender("demo"), /amqp:unauthorized-access/);
+      }
+    });
+  }
+
+  test(`${at}: EXTERNAL is not for another authority's certificate, one that names no key, or none`, async () => {
+    await assert.rejects(open(nodes[at].amqps, { tls: certificate("shop", "theirs") }), /unknown ca/);
+    await assert.rejects(open(nodes[at].amqps, { tls: certificate("nobody", "ours") }), /Failed to authenticate/);
+    const { ticket } = await open(nodes[at].amqps, { tls: {}, key: cluster.info.access_key });
+    for (const session of [undefined, ticket]) await assert.rejects(open(nodes[at].amqps, { tls: { session } }), /server supports PLAIN$/);
+  });
+
+  for (const listener of ["amqp", "amqp_login", "amqps"]) {
+    test(`${at}, ${listener}: the header that asks for TLS leads to PLAIN and EXTERNAL`, async () => {
+      const url = nodes[at][listener];
+      await passMessage(await links("shop", url, { tls: { socket: await askForTls(url) }, key: cluster.info.access_key }));
+      await passMessage(await links("shop", url, { tls: { ...certificate("shop", "ours"), socket: await askForTls(url) } }));
+    });
+  }
+
+  test(`${at}: where a login is wanted nobody gets in without one`, async () => {
+    for (const options of [{}, { username: "anonymous" }, { key: { id: "shop", secret: "wrong" } }]) await assert.rejects(open(nodes[at].amqp_login, options));
+    await assert.rejects(open(nodes[at].amqps, { key: cluster.info.access_key }), "nor without TLS where that is wanted");
+  });
+}
+
+test("a key has its rights and no others, and a refused attach makes no queue", async () => {
+  const writer = await open(nodes.follower.amqp_login, { key: newKey("writer", "rights*:publish") });
+  const reader = await open(nodes.follower.amqp_login, { key: newKey("reader", "rights:consume") });
+  await assert.rejects(writer.receiver("rights"), /amqp:unauthorized-access.*consume/);
+  await assert.rejects(reader.sender("rights"), /amqp:unauthorized-access.*publish/);
+  await assert.rejects(reader.receiver("rights2"), /amqp:unauthorized-access/);
+  assert.deepEqual(ctl("queue", "list").queues.filter((q) => q.queue.startsWith("rights")), []);
+  await passMessage({ sender: await writer.sender("rights"), receiver: await reader.receiver("rights") });
+});
+
+for (const verb of ["delete", "rotate"]) {
+  test(`after key ${verb} its connections neither send nor get a message`, async () => {
+    const way = [nodes.follower.amqp_login, { key: newKey(verb) }];
+    const [sending, receiving, other] = [await links(verb, ...way), await links(verb, ...way), await links(verb)];
+    const refused = assert.rejects(receiving.receiver.receive(), /amqp:unauthorized-access/);
+    await receiving.sender.close(); // so the credit has arrived
+    ctl("key", verb, verb, "--yes");
+    await assert.rejects(sending.sender.send({ body: "refused" }), /amqp:unauthorized-access/);
+    await other.sender.send({ body: "kept" });
+    await refused;
+    assert.deepEqual(bodies([await other.receiver.receive(), ...(await other.receiver.drain())]), ["kept"]);
+    await assert.rejects(open(...way), /Failed to authenticate/);
+  });
+}
+
+test("a connection lasts as long as its secret is kept; one with a certificate as long as the key", async () => {
+  const oldest = await links("kept", nodes.follower.amqp_login, { key: newKey("kept") });
+  const certified = await links("kept", nodes.follower.amqps, { tls: certificate("kept", "ours") });
+  const { secret } = ctl("key", "rotate", "kept", "--keep", "3600", "--yes");
+  await passMessage(oldest);
+  const newer = await links("kept-newer", nodes.follower.amqp_login, { key: { id: "kept", secret } });
+  ctl("key", "rotate", "kept", "--keep", "1", "--yes");
+  await assert.rejects(passMessage(oldest), /amqp:unauthorized-access/);
+  await until(() => passMessage(newer).catch((error) => /amqp:unauthorized-access/.test(error.message)));
+  await passMessage(certified);
+  ctl("key", "delete", "kept", "--yes");
+  await assert.rejects(passMessage(certified), /amqp:unauthorized-access/);
+});
+
+test("when amqp-client-ca is read again, the old authority's TLS sessions are not resumed", async () => {
+  const { ticket } = await open(nodes.leader.amqps, { tls: certificate("shop", "ours") });
+  copyFileSync(`${dir}/theirs.pem`, `${dir}/trusted.pem`);
+  process.kill(nodes.leader.pid, "SIGHUP");
+  await until(() => open(nodes.leader.amqps, { tls: certificate("shop", "theirs") }));
+  await assert.rejects(open(nodes.leader.amqps, { tls: { session: ticket } }), /server supports PLAIN$/);
+});
+
+// --- What ends a link ---
+
+test("the links of a deleted queue end, and their connection goes on", async () => {
+  const { connection, sender, receiver } = await links("doomed");
+  await sender.send({ body: "held" });
+  await receiver.receive();
+  ctl("queue", "delete", "doomed", "--yes");
+  for (const link of [sender, receiver]) assert.match(await link.ended(), /amqp:link:detach-forced/);
+  await passMessage({ sender: await connection.sender("doomed"), receiver: await connection.receiver("doomed") });
+});
+
+test("session list tells a link from a session, and session end gives back what it held", async () => {
+  const { sender, receiver } = await links("demo");
+  await sender.send({ body: "held" });
+  await receiver.receive();
+  const subscriber = await cluster.subscriber(1);
+  const sessions = ctl("session", "list", "--queue", "demo").sessions.sort((a, b) => a.session - b.session);
+  assert.deepEqual(sessions.map((s) => [s.kind, s.state, s.held]), [["link", "connected", 1], ["session", "connected", 0]]);
+  ctl("session", "end", String(sessions[0].session), "--queue", "demo", "--yes");
+  assert.match(await receiver.ended(), /amqp:link:detach-forced/);
+  assert.equal((await subscriber.message()).body, "held");
+  await subscriber.drop();
+});
+
+test("a new leader knows dedup ids and delays, and gives back what links held, once", async () => {
+  const once = (body) => ({ body, message_annotations: { "x-opt-dedup-id": body } });
+  const old = await links("failover");
+  for (const body of ["done", "held"]) await old.sender.send(once(body));
+  await old.receiver.settle((await old.receiver.drain())[0]);
+  await old.sender.send({ body: "delayed", message_annotations: { "x-opt-delivery-delay": 3600000 } });
+  await cluster.command("kill", String(nodes.leader.id));
+  await old.connection.ended();
+  await findLeader(nodes.leader.id);
+  const { sender, receiver } = await until(() => links("failover"));
+  for (const body of ["done", "held", "new"]) await sender.send(once(body));
+  assert.deepEqual((await receiver.drain()).map((m) => [m.body, m.delivery_count]), [["held", 1], ["new", 0]]);
+});
+
+/** The address of a lone node that has these settings until the test ends. */
+async function nodeWith(t, set) {
+  const lone = await Cluster.up({ nodes: 1, set });
+  t.after(() => lone.down());
+  return lone.info.nodes[0].amqp;
+}
+
+test("with auto-create off only queues that are there can be used", async (t) => {
+  const client = await links("demo", await nodeWith(t, { "auto-create": "no" }));
+  for (const role of ["sender", "receiver"]) await assert.rejects(client.connection[role]("absent"), /amqp:not-found/);
+  await passMessage(client);
+});
+
+test("a silent client is closed and loses what it held; heartbeats both ways keep another", async (t) => {
+  const url = await nodeWith(t, { "amqp-idle-secs": 2 });
+  const beating = await links("demo", url, { idle_time_out: 4000 });
+  const beats = [];
+  beating.connection.socket.on("data", (bytes) => beats.push(bytes.toString("hex", 0, 8)));
+  const silent = await links("demo", url);
+  await silent.sender.send({ body: "held" });
+  await silent.receiver.receive();
+  silent.connection.socket.cork();
+  assert.match(await silent.connection.ended(), /amqp:resource-limit-exceeded.*idle-time-out/);
+  await until(() => beats.includes("0000000802000000"));
+  assert.equal((await beating.receiver.receive()).body, "held");
+});
