@@ -1,0 +1,123 @@
+// The drill `amqp`. Clients do what FAILOVER in holdfast-amqp(7) advises. A body names what was sent, a delivery tag what was
+// stored. One sender has no dedup ids: what it has stored twice shows that the kills hit transfers on their way.
+import { Connection } from "../../e2e/amqp.mjs";
+import { Cluster, sleep, until } from "../../e2e/lib.mjs";
+
+const KILLS = Number(process.argv[2]);
+const AT_ONCE = 100; // transfers of a link
+const BETWEEN_KILLS = 2000; // settled messages
+const BACKLOG = 3000; // from which on senders wait
+const PATIENCE_MS = 120000;
+if (!Number.isInteger(KILLS) || KILLS < 1) {
+  console.error("usage: amqp [KILLS]");
+  process.exit(2);
+}
+
+const accepted = new Set(); // bodies, by the server
+const tagOfBody = new Map(); // of all that were received
+const settled = new Map(); // by tag: { deliveryCount, number }
+const storedTwice = new Set();
+const cameBack = [];
+const surprises = [];
+let sentAgain = 0;
+let isSending = true;
+
+const cluster = await Cluster.up({ set: { "election-ms": 1000 } });
+const { nodes, queue, access_key: key } = cluster.info;
+
+/** Calls use() with a connection to one node after the other, while there is work. */
+async function stayConnected(first, hasWork, use) {
+  for (let i = first; hasWork(); i++) {
+    const node = nodes[i % nodes.length];
+    let connection;
+    try {
+      connection = await (i % 2 ? Connection.open(node.amqps, { key, tls: { ca: cluster.ca } }) : Connection.open(node.amqp));
+      await use(connection);
+    } catch (error) {
+      if (!/^(ended|amqp:connection:forced)/.test(error.message)) surprises.push(error.message);
+    }
+    connection?.end();
+    await sleep(20);
+  }
+}
+
+function send(name, first) {
+  const unconfirmed = new Set();
+  let count = 0;
+  async function transfer(sender, body) {
+    unconfirmed.add(body);
+    await sender.send({ body, durable: name === "durable", message_annotations: name === "bare" ? {} : { "x-opt-dedup-id": body } });
+    unconfirmed.delete(body);
+    accepted.add(body);
+  }
+  return stayConnected(first, () => isSending || unconfirmed.size > 0, async (connection) => {
+    const sender = await connection.sender(queue);
+    sentAgain += unconfirmed.size;
+    await Promise.all([...unconfirmed].map((body) => transfer(sender, body)));
+    await Promise.all(Array.from({ length: AT_ONCE }, async () => {
+      while (isSending && !sender.error) await (accepted.size - tagOfBody.size > BACKLOG ? sleep(20) : transfer(sender, `${name} ${count++}`));
+    }));
+  });
+}
+
+/** settledBefore: how many were settled when the link began. An older link may still bring a dead leader's earlier delivery. */
+async function consume(receiver, message, settledBefore) {
+  const { body, delivery_count: deliveryCount } = message;
+  const tag = message.delivery.tag.toString("hex");
+  if (settled.get(tag)?.number < settledBefore || settled.get(tag)?.deliveryCount < deliveryCount) cameBack.push(body);
+  if ((tagOfBody.get(body) ?? tag) !== tag) storedTwice.add(body);
+  tagOfBody.set(body, tag);
+  const isConfirmed = await receiver.settle(message).catch(() => false);
+  if (isConfirmed && settled.has(tag)) cameBack.push(body);
+  if (isConfirmed) settled.set(tag, { deliveryCount, number: settled.size });
+}
+
+function receive(first) {
+  return stayConnected(first, () => true, async (connection) => {
+    const settledBefore = settled.size;
+    const receiver = await connection.receiver(queue, { credit_window: AT_ONCE });
+    for (;;) consume(receiver, await receiver.when("message", () => receiver.messages.shift()), settledBefore);
+  });
+}
+
+function progress() {
+  const goal = settled.size + BETWEEN_KILLS;
+  return until(() => settled.size >= goal, PATIENCE_MS);
+}
+
+async function killLeader(withOthers) {
+  const leader = await until(() => cluster.command("leader"));
+  const ids = withOthers ? nodes.map((n) => String(n.id)) : [leader];
+  await Promise.all(ids.map((id) => cluster.command("kill", id)));
+  await Promise.all(ids.map((id) => cluster.command("start", id)));
+}
+
+try {
+  let isSent = false;
+  Promise.all(["durable", "written", "bare"].map(send)).then(() => { isSent = true; });
+  [0, 1, 2].forEach(receive);
+  await progress();
+  for (let kill = 1; kill <= KILLS; kill++) {
+    await killLeader(kill % 10 === 0);
+    await progress();
+  }
+  isSending = false;
+  await until(() => isSent && cluster.ctl(1, "queue", "show", queue).messages === 0, PATIENCE_MS, 200);
+} catch (error) {
+  surprises.push(`the drill did not come to its end: ${error.stack}`);
+} finally {
+  cluster.down();
+}
+
+const faults = Object.entries({
+  "nothing accepted is lost": [...accepted].filter((body) => !tagOfBody.has(body)),
+  "nothing is invented": [...tagOfBody.keys()].filter((body) => !accepted.has(body)),
+  "nothing with a dedup id is stored twice": [...storedTwice].filter((body) => !body.startsWith("bare")),
+  "nothing settled comes back": cameBack,
+  "clients see no error but the end of a connection": surprises,
+});
+console.log(`${KILLS} kills; ${accepted.size} accepted, ${settled.size} settled, ${sentAgain} sent again, ${storedTwice.size} stored twice`);
+for (const [check, found] of faults) console.log(found.length > 0 ? `FAIL ${check}: ${found.length}, as ${found.slice(0, 5).join("; ")}` : `ok   ${check}`);
+const failed = faults.filter(([, found]) => found.length > 0).length;
+console.log(`${faults.length - failed} passed, ${failed} failed`);
+process.exit(failed > 0 ? 1 : 0);
