@@ -83,6 +83,11 @@ enum broken {
     BROKEN_RATE,    /* the steps of a run come 50 ms early */
     BROKEN_CANCEL,  /* a cancelled run forgets its count */
     BROKEN_RESUME,  /* a new leader does not go on with runs */
+    BROKEN_CREDIT,  /* a link has one credit more */
+    BROKEN_UNSEEN,  /* the last delivery of a link does not count */
+    BROKEN_TAKE,    /* what is taken leaves before the commit */
+    BROKEN_TTL,     /* a time to live counts double */
+    BROKEN_REASON,  /* only the leader keeps a reason */
 };
 
 void mutant_choose(enum broken what);

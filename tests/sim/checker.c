@@ -398,7 +398,9 @@ checker_emitted(struct checker *k,
                 const struct sim_conn *conn,
                 const struct parcel *parcel)
 {
-    if (parcel->kind <= PARCEL_REFUSED) {
+    if (s->clients[conn->client].kind == CLIENT_LINK) {
+        links_told(s, conn, parcel);
+    } else if (parcel->kind <= PARCEL_REFUSED) {
         checker_told(k, s, conn, (const struct request *)(const void *)parcel);
     } else if (parcel->kind == PARCEL_CALL) {
         pull_told(s, conn, (const struct call *)(const void *)parcel);

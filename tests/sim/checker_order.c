@@ -3,6 +3,7 @@
  * changes them unseen. */
 #include "checker.h"
 
+#include "links.h"
 #include "pull.h"
 #include "queue/leased.h"
 #include "queue/trail.h"
@@ -68,6 +69,8 @@ __wrap_message_assign(struct state *s,
 {
     if (s->journal != NULL && m->queue->messages.count <= LOOK_MOST)
         check_order(m, now_ms);
+    if (m->fields.ttl_ms != 0 && now_ms >= m->fields.received_ms + LINKS_TTL_MS)
+        sim_violation(world, "not-late: a message is given after its time to live");
     __real_message_assign(s, m, to, now_ms);
 }
 

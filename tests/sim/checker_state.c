@@ -375,6 +375,7 @@ checker_finish(struct checker *k, struct sim *s)
     if (q == NULL)
         sim_violation(s, "the end: there is no queue");
     pull_finish(s, replica_state(leader->replica));
+    links_finish(s, replica_state(leader->replica));
     check_tree(k, s, &q->messages);
     check_tree(k, s, &q->dead);
     for (uint64_t key = 1; key <= checker_count(k); key++)

@@ -136,6 +136,10 @@ take_reply(struct sim *s, struct sim_client *c, const struct request *r)
 static void
 take_parcel(struct sim *s, struct sim_client *c, const struct parcel *parcel)
 {
+    if (c->kind == CLIENT_LINK) {
+        links_got(s, c, parcel);
+        return;
+    }
     switch (parcel->kind) {
     case PARCEL_LOGIN:
     case PARCEL_PUBLISH:
@@ -186,6 +190,8 @@ wake(struct sim *s, struct sim_client *c)
         admin_wake(s, c);
     } else if (c->kind == CLIENT_PULL) {
         pull_wake(s, c);
+    } else if (c->kind == CLIENT_LINK) {
+        links_wake(s, c);
     } else {
         copy_wake(s, c);
     }
@@ -248,6 +254,10 @@ sim_clients_open(struct sim *s)
     if (s->is_newest)
         for (uint64_t i = sim_range(s, 3, 6); i > 0; i--)
             open_one(s, CLIENT_PULL);
+    for (int i = 0; s->is_newest && i < 3; i++) {
+        s->clients[s->client_count].link.is_producer = i == 0;
+        open_one(s, CLIENT_LINK);
+    }
     for (uint64_t i = 0; i < subscribers; i++)
         open_one(s, CLIENT_SUBSCRIBER);
     /* The last one takes what the others leave. */

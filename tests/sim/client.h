@@ -4,6 +4,7 @@
 
 #include "checker.h"
 #include "conn.h"
+#include "links.h"
 #include "pull.h"
 #include "sim.h"
 
@@ -16,6 +17,7 @@ enum client_kind {
     CLIENT_COPY_PUBLISHER,
     CLIENT_COPY_SUBSCRIBER,
     CLIENT_PULL,
+    CLIENT_LINK,
 };
 
 enum op_kind {
@@ -77,6 +79,7 @@ struct sim_client {
     uint64_t leave_us;
     struct redrive redrive; /* administrator */
     struct pull_client pull;
+    struct link_client link;
     uint64_t copy_number; /* copy publisher: published on this connection */
     uint64_t copies_conn; /* copy subscriber: copies is about this connection */
     struct copy_mark copies[SIM_CLIENTS_MAX]; /* by client: the last that was sent */

@@ -6,6 +6,7 @@ check_PROGRAMS += tests/sim/holdfast-sim
 tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/checker.c tests/sim/checker.h \
 	tests/sim/checker_hold.c \
+	tests/sim/checker_links.c \
 	tests/sim/checker_order.c \
 	tests/sim/checker_pull.c \
 	tests/sim/checker_run.c \
@@ -14,6 +15,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/client.c tests/sim/client.h \
 	tests/sim/client_admin.c \
 	tests/sim/client_copy.c \
+	tests/sim/client_links.c tests/sim/links.h \
 	tests/sim/client_publish.c \
 	tests/sim/client_pull.c \
 	tests/sim/client_redrive.c \
@@ -25,6 +27,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/link.c \
 	tests/sim/main.c \
 	tests/sim/mutant.c tests/sim/mutant.h \
+	tests/sim/mutant_links.c \
 	tests/sim/mutant_pull.c \
 	tests/sim/mutant_wrap.c \
 	tests/sim/nemesis.c \
@@ -53,6 +56,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=message_lease,--wrap=message_redrive,--wrap=queue_create,--wrap=dedup_find \
 	-Wl,--wrap=run_takes,--wrap=run_set,--wrap=runners_begin,--wrap=timer_set \
 	-Wl,--wrap=entry_add,--wrap=batch_add_session \
+	-Wl,--wrap=link_credit,--wrap=link_detach,--wrap=settle_message,--wrap=publish_handle,--wrap=trail_set_text \
 	-Wl,--wrap=message_assign,--wrap=message_move,--wrap=waiting_ready,--wrap=keys_ready
 tests_sim_holdfast_sim_LDADD = tests/sim/libsmall.a $(BROKER_LIBS) $(RAFT_LIBS)
 

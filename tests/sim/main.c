@@ -197,7 +197,8 @@ print_counts(const struct sim_counts *c)
                  "%llu; settled %llu; deliveries %llu; resumed %llu (refused %llu); "
                  "commands %llu "
                  "(reads %llu); redriven %llu; copies %llu (delivered %llu); "
-                 "calls %llu (leases %llu, repeated sends %llu); moved by runs %llu\n",
+                 "calls %llu (leases %llu, repeated sends %llu); moved by runs %llu; "
+                 "given to links %llu\n",
                  (unsigned long long)c->published[0],
                  (unsigned long long)c->published[1],
                  (unsigned long long)c->published[2], (unsigned long long)c->no_room,
@@ -207,7 +208,7 @@ print_counts(const struct sim_counts *c)
                  (unsigned long long)c->redriven, (unsigned long long)c->copies,
                  (unsigned long long)c->copies_delivered, (unsigned long long)c->calls,
                  (unsigned long long)c->leased, (unsigned long long)c->repeated,
-                 (unsigned long long)c->moved);
+                 (unsigned long long)c->moved, (unsigned long long)c->linked);
     print_faults(c);
 }
 

@@ -19,7 +19,7 @@
 #include "replica/replica.h"
 
 #define SIM_NODES_MAX   5
-#define SIM_CLIENTS_MAX 24
+#define SIM_CLIENTS_MAX 27
 #define SIM_ELECTION_MS 300
 #define SIM_SAVED_SECS  2 /* saved-session-timeout-secs */
 /* A slow link (link.c): so late is what nodes know of each other's time. */
@@ -112,7 +112,7 @@ struct sim_counts {
     uint64_t published[3], no_room;
     uint64_t settled, delivered, resumed, resumes_refused, reads, admin, redriven;
     uint64_t copies, copies_delivered;
-    uint64_t calls, leased, repeated, moved;
+    uint64_t calls, leased, repeated, moved, linked;
 };
 
 struct sim_disk;     /* disk.c */
@@ -201,7 +201,9 @@ struct sim {
     uint64_t reign_count;
     uint64_t reign_capacity;
     struct checker *checker;
-    struct pulls *pulls; /* checker_pull.c */
+    struct pulls *pulls;   /* checker_pull.c */
+    struct linked *linked; /* links.h */
+    uint64_t linked_count;
     struct oracle *oracle;
     struct sim_counts counts;
 };

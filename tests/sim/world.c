@@ -268,6 +268,7 @@ close_world(struct sim *s)
     sim_nemesis_close(s);
     oracle_free(s->oracle);
     pull_free(s);
+    mem_free(s->linked);
     checker_free(s->checker);
     mem_free(s->reigns);
     mem_free(s->heap);

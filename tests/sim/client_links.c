@@ -1,0 +1,126 @@
+/* Clients with a link. A producer repeats what had no answer. A consumer grants credit,
+ * drains, gives every outcome, and drops with what it holds. */
+#include "client.h"
+
+#include <assert.h>
+#include <string.h>
+
+static struct request *
+request_about(const struct sim_client *c, enum parcel_kind kind, uint64_t number)
+{
+    return client_request(c, &(struct op){.number = number}, kind);
+}
+
+static void
+attach(struct sim *s, struct sim_client *c)
+{
+    struct link_client *l = &c->link;
+    struct request *r = request_about(c, PARCEL_LOGIN, 0);
+    l->is_taking = links_may_take(s) && sim_chance(s, 400);
+    l->limit = l->held_count = 0;
+    l->heard_us = s->now_us;
+    r->login->role = l->is_producer ? ROLE_PUBLISHER : ROLE_SUBSCRIBER;
+    r->login->link =
+        (struct link_fields){sizeof LINKS_QUEUE - 1, LINKS_QUEUE, true, l->is_taking};
+    client_send(s, c, r);
+}
+
+static void
+publish(struct sim *s, struct sim_client *c)
+{
+    uint8_t body[8];
+    if (c->link.unsure == 0)
+        c->link.unsure = links_new(s);
+    uint64_t number = c->link.unsure;
+    put_u64(body, number);
+    struct request *r = request_about(c, PARCEL_PUBLISH, number);
+    struct publish_parts parts = {.body = {body, sizeof body},
+                                  .dedup = {body, sizeof body}};
+    r->publish.fields =
+        (struct message_fields){.type = BODY_AMQP,
+                                .durability = 2,
+                                .priority = 8,
+                                .delay_rest_ms = number % 3 == 0 ? 300 : 0};
+    if (number % 4 == 0) {
+        r->publish.fields.ttl_ms = LINKS_TTL_MS;
+        links_message(s, number)->may_be_gone = true;
+    }
+    bool has_memory = publish_set_parts(&r->publish, &parts);
+    assert(has_memory);
+    client_send(s, c, r);
+}
+
+static void
+settle(struct sim *s, struct sim_client *c, uint64_t number, enum outcome outcome)
+{
+    struct linked *m = links_message(s, number);
+    struct request *r = request_about(c, PARCEL_SETTLE, number);
+    r->settle = (struct settle_fields){.id = m->id, .has_id = true, .outcome = outcome};
+    if (outcome == OUTCOME_RELEASE)
+        r->settle.reason = reason_new(slice_of("no stock", sim_range(s, 0, 8)));
+    m->may_be_gone =
+        m->may_be_gone || outcome == OUTCOME_ACK || outcome == OUTCOME_REJECT;
+    if (m->holder == c->conn->number)
+        m->holder = 0;
+    client_send(s, c, r);
+}
+
+static void
+consume(struct sim *s, struct sim_client *c)
+{
+    struct link_client *l = &c->link;
+    while (l->held_count > 0 && sim_chance(s, 600))
+        settle(s, c, l->held[--l->held_count],
+               (enum outcome)sim_range(s, OUTCOME_REJECT, OUTCOME_RELEASE));
+    uint64_t limit =
+        c->conn->received + sim_range(s, 0, (LINKS_HELD - l->held_count) / 2);
+    struct request *r = request_about(c, PARCEL_CAPACITY, 0);
+    l->limit = limit > l->limit ? limit : l->limit;
+    r->credit = (struct credit_fields){l->limit, sim_chance(s, 200)};
+    client_send(s, c, r);
+}
+
+void
+links_wake(struct sim *s, struct sim_client *c)
+{
+    c->is_gone = s->now_us >= c->leave_us;
+    if (c->is_gone || s->now_us > c->link.heard_us + c->patience_us ||
+        sim_chance(s, 40))
+        client_drop(s, c);
+    if (c->is_gone)
+        return;
+    if (c->conn == NULL && s->has_queue && (c->conn = sim_conn_open(s, c->id)) != NULL)
+        attach(s, c);
+    if (c->conn != NULL && c->link.is_producer)
+        publish(s, c);
+    else if (c->conn != NULL)
+        consume(s, c);
+    client_wake_in(s, c, sim_range(s, 30000, 300000));
+}
+
+void
+links_got(struct sim *s, struct sim_client *c, const struct parcel *parcel)
+{
+    struct link_client *l = &c->link;
+    l->heard_us = s->now_us;
+    if (parcel->kind <= PARCEL_REFUSED) {
+        const struct request *r = CONTAINER_OF(parcel, struct request, parcel);
+        if (parcel->kind == PARCEL_LOGIN && r->reply.code != 0)
+            client_drop(s, c); /* the level is not raised yet */
+        else if (parcel->kind == PARCEL_PUBLISH &&
+                 memcmp(r->context, &l->unsure, sizeof l->unsure) == 0)
+            l->unsure = 0;
+    }
+    if (parcel->kind != PARCEL_DELIVERY)
+        return;
+    const struct delivery *d = CONTAINER_OF(parcel, struct delivery, parcel);
+    if (!l->is_taking &&
+        sim_chance(s, 100)) { /* as a door whose credit was taken back */
+        settle(s, c, get_u64(d->body->data), OUTCOME_UNSEEN);
+        return;
+    }
+    links_seen(s, d);
+    assert(l->held_count < LINKS_HELD);
+    if (!l->is_taking)
+        l->held[l->held_count++] = get_u64(d->body->data);
+}

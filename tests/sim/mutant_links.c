@@ -1,0 +1,55 @@
+/* The mutants of links, times to live and reasons, made as those of mutant_wrap.c are. */
+#include "broker/inside.h"
+#include "broker/link.h"
+#include "broker/publish.h"
+#include "broker/settle.h"
+#include "mutant.h"
+#include "queue/trail.h"
+
+#define WRAPPED(name) __typeof__(name) __real_##name, __wrap_##name
+
+WRAPPED(link_credit);
+WRAPPED(link_detach);
+WRAPPED(settle_message);
+WRAPPED(publish_handle);
+WRAPPED(trail_set_text);
+
+void
+__wrap_link_credit(struct broker *b, struct client *c, struct request *r)
+{
+    r->credit.limit += mutant_breaks(BROKEN_CREDIT);
+    __real_link_credit(b, c, r);
+}
+
+void
+__wrap_link_detach(struct broker *b, struct client *c)
+{
+    c->frames_sent -= c->frames_sent > 0 && mutant_breaks(BROKEN_UNSEEN);
+    __real_link_detach(b, c);
+}
+
+uint64_t
+__wrap_settle_message(struct broker *b,
+                      struct part *part,
+                      struct message *m,
+                      bool is_ack)
+{
+    bool is_taken = m->place == PLACE_WAITING && m->fields.type == BODY_AMQP;
+    uint64_t tag = __real_settle_message(b, part, m, is_ack);
+    return is_taken && mutant_breaks(BROKEN_TAKE) ? TAG_NONE : tag;
+}
+
+void
+__wrap_publish_handle(struct broker *b, struct client *c, struct request *r)
+{
+    if (mutant_breaks(BROKEN_TTL))
+        r->publish.fields.ttl_ms *= 2;
+    __real_publish_handle(b, c, r);
+}
+
+void
+__wrap_trail_set_text(struct state *s, struct message *m, struct slice text)
+{
+    if (s->journal != NULL || !mutant_breaks(BROKEN_REASON))
+        __real_trail_set_text(s, m, text);
+}
