@@ -10,6 +10,7 @@
 //     close()
 import assert from "node:assert/strict";
 import { HttpConnection, elements, smqRequest, sqsRequest } from "../e2e/pull.mjs";
+import { WINDOW, connectAmqpSite } from "./amqp.mjs";
 
 /** A number of messages that connections share. */
 export class Work {
@@ -32,8 +33,6 @@ export class Work {
 }
 
 // --- WebSocket ---
-
-const WINDOW = 250;
 
 /** Gives each frame to take(). What is sent in answer to one read leaves in one write, as from a fast client. */
 function onFrames({ socket, frames }, take) {
@@ -129,6 +128,7 @@ const pull = (protocol, batch, goal) => ({ inFlight: batch, goal, connect: (site
 
 export const clients = {
   websocket: { inFlight: WINDOW, connect: connectWebSocket },
+  amqp: { inFlight: WINDOW, goal: 1.1, connect: connectAmqpSite },
   "sqs-10": pull(sqs, 10, 1),
   "smq-10": pull(smq, 10, 1),
   "sqs-1": pull(sqs, 1, 3),
