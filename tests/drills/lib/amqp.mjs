@@ -85,11 +85,27 @@ function progress() {
   return until(() => settled.size >= goal, PATIENCE_MS);
 }
 
-async function killLeader(withOthers) {
+// A leader that is simply killed has seldom anything uncommitted: it is faster than these clients. With its followers frozen it has.
+const each = (verb, ids) => Promise.all(ids.map((id) => cluster.command(verb, id)));
+const WAYS_TO_KILL = [
+  (leader) => cluster.command("kill", leader),
+  async function soThatItsLastEntriesSurvive(leader, followers) {
+    await each("pause", followers);
+    await cluster.command("kill", leader);
+    await each("resume", followers);
+  },
+  async function soThatItsLastEntriesAreLost(leader, followers) {
+    await each("pause", followers);
+    await each("kill", [leader, ...followers]);
+    await each("start", followers);
+    await progress();
+  },
+];
+
+async function killLeader(way) {
   const leader = await until(() => cluster.command("leader"));
-  const ids = withOthers ? nodes.map((n) => String(n.id)) : [leader];
-  await Promise.all(ids.map((id) => cluster.command("kill", id)));
-  await Promise.all(ids.map((id) => cluster.command("start", id)));
+  await way(leader, nodes.map((n) => String(n.id)).filter((id) => id !== leader));
+  await cluster.command("start", leader);
 }
 
 try {
@@ -98,7 +114,7 @@ try {
   [0, 1, 2].forEach(receive);
   await progress();
   for (let kill = 1; kill <= KILLS; kill++) {
-    await killLeader(kill % 10 === 0);
+    await killLeader(WAYS_TO_KILL[kill % WAYS_TO_KILL.length]);
     await progress();
   }
   isSending = false;
