@@ -192,6 +192,7 @@ void oracle_applied(struct oracle *o,
                     struct sim *s,
                     struct sim_node *n,
                     const struct rlog_status *log);
+void oracle_members(struct sim *s, const struct sim_node *n);
 void oracle_elected(const struct oracle *o, struct sim *s, const struct sim_node *n);
 uint64_t oracle_entries(const struct oracle *o); /* committed so far */
 

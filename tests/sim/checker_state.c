@@ -124,6 +124,7 @@ checker_node(struct checker *k, struct sim *s, struct sim_node *n)
         reach(h, log.applied_index);
         compare(s, n, &h->chains[log.applied_index], log.chain, "history");
     }
+    oracle_members(s, n);
     char fault[STATE_FAULT_BYTES];
     if (!state_check(state, fault))
         sim_violation(s, "node %u: state_check: %s", n->id, fault);

@@ -1,6 +1,8 @@
 /* The modelled disk: what disturbs it, and what the oracle asks. */
 #include "disk.h"
 
+#include "raft/members.h"
+
 /* A node that was paused meanwhile does not know yet that there is room again. */
 #define FULL_BELIEVED_US 6000000
 #define RESERVE          120 /* records */
@@ -78,4 +80,17 @@ uint64_t
 sim_disk_last(const struct sim_disk *d)
 {
     return d->view_first + d->view_count - 1;
+}
+
+uint64_t
+sim_disk_members(const struct sim_disk *d, struct rlog_members *ret_members)
+{
+    for (uint64_t i = sim_disk_last(d); i > sim_disk_snapshot(d); i--) {
+        const struct rlog_entry *e = sim_disk_entry(d, i);
+        if (e->type == RLOG_CHANGE &&
+            rlog_members_decode(rlog_payload(e), ret_members) == ST_OK)
+            return i;
+    }
+    *ret_members = d->images[0].meta.members; /* all zero without a snapshot */
+    return d->images[0].meta.members_index;
 }

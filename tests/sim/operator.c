@@ -104,6 +104,17 @@ sim_operator_is_idle(const struct sim *s)
 
 /* --- steps --- */
 
+/* The steps of raft/change.h wait for the change before, so they hardly ever meet the
+ * log's own refusal (G9). A caller that does not wait must do no harm either. */
+static void
+propose_again(struct sim *s, struct sim_node *leader, const struct rlog_members *m)
+{
+    uint64_t index = 0;
+    if (rlog_change_members(replica_rlog(leader->replica), m, &index) == ST_OK)
+        sim_violation(s, "one-change: node %u takes a change while one is under way",
+                      leader->id);
+}
+
 static void
 propose(struct sim *s, struct sim_node *leader, const struct rlog_members *m)
 {
@@ -121,6 +132,7 @@ propose(struct sim *s, struct sim_node *leader, const struct rlog_members *m)
     if (st == ST_OK) {
         s->counts.members++;
         sim_trigger(s, TRIGGER_CHANGE, leader->id, 0);
+        propose_again(s, leader, m);
     }
     if (!leader->is_dying)
         sim_node_wake(s, leader);

@@ -7,9 +7,11 @@
  *  claim         what an answer says is stored is: written, or synced where it must be
  *                (R2, R3, R4), and it is the leader's entry (G1)
  *  one-history   what is applied at an index is the same for all and for ever
+ *  members       a node goes by the last change in its log, or else by its snapshot
  *  completeness  who is elected has everything that was committed in earlier terms */
 #include "base/mem.h"
 #include "checker.h"
+#include "raft/members.h"
 #include "raft/wire.h"
 #include "replica/timekeeper.h"
 
@@ -308,6 +310,26 @@ oracle_applied(struct oracle *o,
         if (e != NULL)
             note_applied(o, s, n, log->term, e);
     }
+}
+
+/* --- members --- */
+
+void
+oracle_members(struct sim *s, const struct sim_node *n)
+{
+    const struct rlog *log = replica_rlog(n->replica);
+    struct rlog_members used;
+    struct rlog_members logged;
+    if (rlog_applied(log) < sim_disk_snapshot(n->disk))
+        return; /* a received snapshot is still being loaded */
+    uint64_t used_index = rlog_newest_members(log, &used);
+    uint64_t logged_index = sim_disk_members(n->disk, &logged);
+    if (used_index != logged_index || !rlog_members_equal(&used, &logged))
+        sim_violation(s,
+                      "members: node %u goes by %u members of entry %llu, its log "
+                      "has %u at %llu",
+                      n->id, used.count, (unsigned long long)used_index, logged.count,
+                      (unsigned long long)logged_index);
 }
 
 /* --- who is elected --- */

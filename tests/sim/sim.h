@@ -254,6 +254,8 @@ void
 sim_disk_get_term(const struct sim_disk *d, uint64_t *ret_term, uint64_t *ret_vote);
 uint64_t sim_disk_snapshot(const struct sim_disk *d); /* index of the newest, or 0 */
 uint64_t sim_disk_last(const struct sim_disk *d);     /* index of the last entry */
+/* The newest members in log and snapshot; returns the index of their entry, or 0. */
+uint64_t sim_disk_members(const struct sim_disk *d, struct rlog_members *ret_members);
 
 /* link.c */
 void sim_link_send(struct sim *s,
