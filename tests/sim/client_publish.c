@@ -24,7 +24,7 @@ client_fill_publish(struct sim *s, struct op *op, struct publish_fields *publish
         fields.delay_secs = (uint32_t)sim_range(s, 1, 3);
     if (sim_chance(s, 150))
         fields.priority = (uint8_t)sim_range(s, 1, MESSAGE_PRIORITIES);
-    fields.durability = a_durability(s);
+    fields.durability = sim_durability(s, a_durability(s));
     op->message = checker_publish(s->checker, s, &fields);
     checker_fill(op->message, publish);
 }

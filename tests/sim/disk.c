@@ -136,7 +136,9 @@ begin_sync(struct sim_disk *d)
     d->wants_sync = false;
     d->sync_began_us = d->sim->now_us;
     if (at < d->slow_until_us)
-        at = d->busy_until_us = at + d->slow_ms * 1000;
+        at = d->slow_sync_ends_us = at + d->slow_ms * 1000;
+    if (d->has_writes_waiting)
+        d->busy_until_us = at;
     if (at <= d->written_us)
         at = d->written_us + 1;
     sim_disk_push(d, EVENT_SYNCED, at, d->count, NULL);
@@ -384,7 +386,7 @@ sim_disk_open(struct sim_disk *d)
     d->base = d->count; /* all that is there is durable: open syncs it */
     d->written = d->synced = d->count;
     d->is_syncing = d->wants_sync = false;
-    d->busy_until_us = d->written_us = 0;
+    d->busy_until_us = d->written_us = d->slow_sync_ends_us = 0;
     return &d->rlog_disk;
 }
 

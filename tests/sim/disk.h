@@ -44,6 +44,8 @@ struct sim_disk {
     uint64_t written_us; /* when the last append is written */
     uint64_t stall_until_us;
     uint64_t slow_until_us, slow_ms; /* a sync then takes so long */
+    bool has_writes_waiting;         /* for such a sync; else they go on beside it */
+    uint64_t slow_sync_ends_us;
     uint64_t full_until_us;
     uint64_t reserve_left; /* records that a full disk still takes */
     uint64_t sync_began_us;

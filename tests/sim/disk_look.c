@@ -18,6 +18,8 @@ sim_disk_slow(struct sim_disk *d, uint64_t until_us, uint64_t sync_ms)
 {
     d->slow_until_us = until_us;
     d->slow_ms = sync_ms;
+    /* The real disk syncs on a thread of its own, or on that which writes. */
+    d->has_writes_waiting = sim_chance(d->sim, 500);
 }
 
 void
@@ -39,7 +41,8 @@ sim_disk_is_disturbed(const struct sim_disk *d)
 {
     uint64_t now = d->sim->now_us;
     return now < d->stall_until_us || now < d->slow_until_us ||
-           now < d->full_until_us || now < d->busy_until_us;
+           now < d->full_until_us || now < d->busy_until_us ||
+           now < d->slow_sync_ends_us;
 }
 
 /* --- to look at --- */

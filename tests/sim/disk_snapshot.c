@@ -72,6 +72,8 @@ sim_snapshot_finish(void *ctx)
     bool has_room = has_room_for_image(d);
     uint64_t at =
         d->sim->now_us > d->stall_until_us ? d->sim->now_us : d->stall_until_us;
+    if (at < d->slow_until_us)
+        at += d->slow_ms * 1000; /* a snapshot is synced too */
     seal(&d->local);
     d->is_local_finished = has_room;
     push_snapshot(d, has_room ? RLOG_SNAPSHOT_STORED : RLOG_SNAPSHOT_FAILED,

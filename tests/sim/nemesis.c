@@ -23,6 +23,8 @@ struct sim_nemesis {
     uint64_t flap_us[SIM_NODES_MAX + 1];
     uint64_t weather_until_us[WEATHERS];
     uint32_t weather[WEATHERS];
+    uint64_t durability_until_us;
+    uint8_t durability;
     uint32_t marked;
 };
 
@@ -297,6 +299,23 @@ cut_clients(struct sim *s, const struct fault *f)
 }
 
 static bool
+set_durability(struct sim *s, const struct fault *f)
+{
+    if (f->value < 0 || f->value > 2)
+        return false;
+    s->nemesis->durability_until_us = s->now_us + f->length_ms * 1000;
+    s->nemesis->durability = (uint8_t)f->value;
+    return true;
+}
+
+uint8_t
+sim_durability(const struct sim *s, uint8_t chosen)
+{
+    const struct sim_nemesis *x = s->nemesis;
+    return s->now_us < x->durability_until_us ? x->durability : chosen;
+}
+
+static bool
 carry_out(struct sim *s, const struct deed *d)
 {
     switch (d->fault->kind) {
@@ -327,6 +346,8 @@ carry_out(struct sim *s, const struct deed *d)
     case FAULT_TWICE:
     case FAULT_SHUFFLE:
         return set_weather(s, d->fault);
+    case FAULT_DURABLE:
+        return set_durability(s, d->fault);
     case FAULT_STALL:
     case FAULT_SLUGGISH:
     case FAULT_FULL:

@@ -196,6 +196,7 @@ static const struct shape shapes[FAULT_KIND_COUNT] = {
     [FAULT_SLOW] = {false, LENGTH_RANGE, 100, 4000, 5, 300},
     [FAULT_TWICE] = {false, LENGTH_RANGE, 100, 4000, 5, 300},
     [FAULT_SHUFFLE] = {false, LENGTH_RANGE, 100, 4000, 5, 300},
+    [FAULT_DURABLE] = {false, LENGTH_RANGE, 500, 4000, 0, 2},
     [FAULT_STALL] = {true, LENGTH_RANGE, 100, 2500, 0, 0},
     [FAULT_SLUGGISH] = {true, LENGTH_RANGE, 500, 4000, 100, 3000},
     [FAULT_FULL] = {true, LENGTH_RANGE, 100, 3000, 0, 0},

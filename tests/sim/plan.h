@@ -38,6 +38,7 @@ enum fault_kind {
     FAULT_SLOW,     /* value per mille come up to 200 ms late */
     FAULT_TWICE,    /* value per mille come twice */
     FAULT_SHUFFLE,  /* value per mille overtake others */
+    FAULT_DURABLE,  /* all that publishers send has durability value */
     FAULT_STALL,    /* who's disk does nothing for length */
     FAULT_SLUGGISH, /* who's syncs take value ms each */
     FAULT_FULL,     /* who's disk has no room for length */

@@ -21,7 +21,7 @@ static const char *const kind_names[FAULT_KIND_COUNT] = {
     [FAULT_JUMP] = "jump",         [FAULT_TRANSFER] = "transfer",
     [FAULT_CLIENTS] = "clients",   [FAULT_MARK] = "mark",
     [FAULT_GROW] = "grow",         [FAULT_SHRINK] = "shrink",
-    [FAULT_REPLACE] = "replace",
+    [FAULT_REPLACE] = "replace",   [FAULT_DURABLE] = "durable",
 };
 
 static const char *const trigger_names[TRIGGER_COUNT] = {

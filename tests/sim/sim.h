@@ -310,6 +310,8 @@ void sim_trigger(struct sim *s, enum trigger trigger, uint32_t it, uint32_t peer
 bool sim_is_cut(const struct sim *s, uint32_t from, uint32_t to);
 /* LOSS, SLOW, TWICE, SHUFFLE: per mille now. */
 uint32_t sim_weather(const struct sim *s, enum fault_kind kind);
+/* Of a publish: the one that its client has chosen, unless the plan says another. */
+uint8_t sim_durability(const struct sim *s, uint8_t chosen);
 void sim_heal(struct sim *s);
 
 /* operator.c: one change of members at a time, never forgotten before it is done */
