@@ -227,6 +227,9 @@ int rlog_try_step(struct rlog *r,
                   struct raft_event *event,
                   const struct rlog_source *src); /* gives the library's code back */
 void rlog_settle(struct rlog *r);
+/* Tells the library that the change at index is committed; a second time is ignored. */
+void
+rlog_report_change(struct rlog *r, uint64_t index, const struct rlog_members *members);
 /* The entry at index with a reference of its blob; false after rlog_fatal(). */
 bool rlog_load_entry(struct rlog *r, uint64_t index, struct rlog_entry *ret_entry);
 /* The state is that of a snapshot: its chain goes on from there. */

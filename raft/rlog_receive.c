@@ -31,6 +31,21 @@ feed(struct rlog *r,
     rlog_step(r, &event, src);
 }
 
+/* G13: the library keeps one uncommitted change, and forgets it when the next comes.
+ * A leader makes a change only when the one before is committed: so a message that
+ * joins our log behind that one, and begins with another, proves the commit. */
+static void
+commit_earlier_change(struct rlog *r, const struct raft_append_entries *ae)
+{
+    struct rlog_members members;
+    uint64_t index = r->raft.configuration_uncommitted_index;
+    if (index == 0 || index > ae->prev_log_index ||
+        rlog_term_of(r, ae->prev_log_index) != ae->prev_log_term)
+        return;
+    (void)rlog_newest_members(r, &members);
+    rlog_report_change(r, index, &members);
+}
+
 /* One AppendEntries with entries [from, from + count) of in_entries. */
 static void
 feed_append(struct rlog *r,
@@ -63,6 +78,8 @@ feed_append(struct rlog *r,
         .entries = r->in_entries + from,
         .is_stale = ae->term < raft_current_term(&r->raft),
     };
+    if (count > 0 && src.entries[0].type == RLOG_CHANGE && !src.is_stale)
+        commit_earlier_change(r, &m.append_entries);
     feed(r, peer, &m, &src);
 }
 

@@ -186,6 +186,17 @@ add_to_chain(struct rlog *r, const struct rlog_entry *e)
     r->chain = r->chains[e->index % RLOG_CHAINS] = chain;
 }
 
+void
+rlog_report_change(struct rlog *r, uint64_t index, const struct rlog_members *members)
+{
+    struct raft_event event;
+    memset(&event, 0, sizeof event);
+    event.type = RAFT_CONFIGURATION;
+    event.configuration.index = index;
+    rlog_members_to_raft(members, &event.configuration.conf);
+    rlog_step(r, &event, NULL);
+}
+
 /* A committed change: the library must hear of it before later entries are applied:
  * only then may another follow, and a leader that was removed steps down. */
 static void
@@ -196,12 +207,7 @@ apply_change(struct rlog *r, const struct rlog_entry *e)
         return;
     }
     r->members_index = e->index;
-    struct raft_event event;
-    memset(&event, 0, sizeof event);
-    event.type = RAFT_CONFIGURATION;
-    event.configuration.index = e->index;
-    rlog_members_to_raft(&r->members, &event.configuration.conf);
-    rlog_step(r, &event, NULL);
+    rlog_report_change(r, e->index, &r->members);
     for (int i = 0; i < RLOG_PEERS_MAX && rlog_is_leader(r); i++)
         rlog_pump(r, &r->peers[i]); /* it was kept from one that loses its vote */
 }

@@ -23,6 +23,7 @@ enum broken {
     BROKEN_G10,
     BROKEN_G11,
     BROKEN_G12,
+    BROKEN_G13,
     BROKEN_R1,
     BROKEN_R2,
     BROKEN_R3,

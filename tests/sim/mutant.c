@@ -55,6 +55,14 @@ static const struct mutant mutants[] = {
      .broken = BROKEN_G10,
      .plan = "1500 mark leader, 1500 isolate m0 3000, 1500/elected mute it 500, "
              "1500/elected*2 mute it 15000, 1500/elected*2 kill it 15000"},
+    /* A new node restarts, and alone gets the change that gives it its vote. */
+    {.name = "g13",
+     .what = "a change is forgotten when the next one comes",
+     .broken = BROKEN_G13,
+     .plan = "300 grow -, 300/change*2 cut it>n1 2000, 300/change*2 cut it>n2 2000, "
+             "300/change*2 cut it>n3 2000, 300/change*2 kill n4 1, "
+             "300/truncate+1 mute n4 2000",
+     .needs_members = true},
     /* The restart gate. Not here: a leader that counts for ever what a peer has lost
      * (LOST_TAIL). The peer gets a snapshot in the end, so that it costs time alone;
      * tests/unit/raft/test_gate.c has a directed test. */

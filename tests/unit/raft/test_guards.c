@@ -326,6 +326,26 @@ START_TEST(g12_a_transfer_is_not_begun_again_while_it_runs)
 }
 END_TEST
 
+static bool
+g13_second_change_replaced(void)
+{
+    struct lone l;
+    struct rlog_members members;
+    lone_start(&l);
+    lone_append(&l, 2, 2, 1, 1, 1, 1, 2); /* a change at 2: four members */
+    lone_append(&l, 2, 2, 2, 2, 1, 2, 3); /* its commit comes with the next change */
+    lone_append(&l, 3, 3, 2, 2, 1, 2, 0); /* which another leader replaces */
+    bool ok = rlog_newest_members(l.n->r, &members) == 2 && members.count == 4;
+    lone_end(&l);
+    return ok;
+}
+
+START_TEST(g13_a_replaced_change_leaves_the_one_before_in_force)
+{
+    scenario_check(g13_second_change_replaced, BROKEN_G13);
+}
+END_TEST
+
 /* Node 4 became a voter while it did not hear; then a voter and the leader are lost,
  * and one of the two comes back. Three of four are there. */
 static bool
@@ -471,6 +491,7 @@ suite_guards(void)
     tcase_add_test(t, g10_a_pre_vote_refusal_carries_the_newer_term);
     tcase_add_test(t, g11_vote_results_reach_the_library_only_as_candidate);
     tcase_add_test(t, g12_a_transfer_is_not_begun_again_while_it_runs);
+    tcase_add_test(t, g13_a_replaced_change_leaves_the_one_before_in_force);
     tcase_add_test(t, who_does_not_know_yet_that_it_is_a_voter_votes);
     tcase_add_test(t, a_demotion_that_was_lost_leaves_a_majority);
     tcase_add_test(t, who_loses_its_vote_hears_of_it_once_it_is_committed);
