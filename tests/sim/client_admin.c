@@ -10,7 +10,8 @@ a_command(struct sim *s)
         ADMIN_MOVETODLQ, ADMIN_GETDLQMSG,  ADMIN_GETDLQMSG,    ADMIN_DELDLQMSG,
         ADMIN_GETMSGS,   ADMIN_GETDLQMSGS, ADMIN_GETLIVESTATS, ADMIN_GETCFG,
     };
-    if (sim_chance(s, 20))
+    /* A setting is synced: none while the plan wants a lower durability. */
+    if (sim_chance(s, 20) && sim_durability(s, 2) == 2)
         return ADMIN_SETCFG;
     return commands[sim_range(s, 0, sizeof commands / sizeof commands[0] - 1)];
 }

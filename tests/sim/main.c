@@ -8,6 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#define CONTROL_WORLDS 8 /* in which the real code must pass the plan of a mutant */
+
 static void
 usage(void)
 {
@@ -67,14 +69,14 @@ set_members(struct run_settings *t, const char *name)
 }
 
 static void
-set_plan(struct command *c, const char *text)
+set_plan(struct run_settings *t, struct plan *plan, const char *text)
 {
     const char *wrong = NULL;
-    if (!plan_parse(text, &c->plan, &wrong)) {
+    if (!plan_parse(text, plan, &wrong)) {
         (void)fprintf(stderr, "not a plan, from here on: %s\n", wrong);
         exit(2);
     }
-    c->run.options.plan = &c->plan;
+    t->options.plan = plan;
 }
 
 static void
@@ -86,7 +88,7 @@ set_value(struct command *c, const char *name, const char *value)
     } else if (strcmp(name, "--members") == 0) {
         set_members(t, value);
     } else if (strcmp(name, "--plan") == 0) {
-        set_plan(c, value);
+        set_plan(t, &c->plan, value);
     } else if (strcmp(name, "--mutant") == 0) {
         t->options.mutant = mutant_find(value);
         if (t->options.mutant == NULL)
@@ -246,9 +248,22 @@ do_many(const struct run_settings *t)
     return total.failed > 0 || total.passed == 0 ? 1 : 0;
 }
 
+/* A run that fails shows the mutant only if the real code passes it. */
 static bool
-find_mutant(struct command *c, const struct mutant *m)
+passes_unbroken(struct run_settings t, uint64_t number)
 {
+    struct run_total total;
+    t.options.mutant = NULL;
+    t.from = number;
+    t.seeds = t.options.plan != NULL ? CONTROL_WORLDS : 1;
+    run_many(&t, &total);
+    return total.failed == 0;
+}
+
+static bool
+find_mutant(const struct command *c, const struct mutant *m)
+{
+    struct plan plan;
     struct run_settings t = c->run;
     struct run_total total;
     t.options.mutant = m;
@@ -261,20 +276,22 @@ find_mutant(struct command *c, const struct mutant *m)
         t.options.mode = MODE_CHAOS;
     }
     if (m->plan != NULL) {
-        set_plan(c, m->plan);
-        t.options.plan = &c->plan;
+        set_plan(&t, &plan, m->plan);
         t.options.nodes = 3;
     }
     run_many(&t, &total);
-    if (total.failed > 0)
+    bool is_found = total.failed > 0 && passes_unbroken(t, total.first_failed);
+    if (is_found)
         (void)printf("mutant %-7s found by %s %4llu: %s; %s\n", m->name,
                      m->plan == NULL ? "seed" : "its plan in world",
                      (unsigned long long)total.first_failed, m->what, total.first_why);
+    else if (total.failed > 0)
+        (void)printf("mutant %-7s NOT shown: the real code fails too\n", m->name);
     else
         (void)printf("mutant %-7s NOT found by %llu seeds: %s\n", m->name,
                      (unsigned long long)total.passed, m->what);
     (void)fflush(stdout);
-    return total.failed > 0;
+    return is_found;
 }
 
 static int

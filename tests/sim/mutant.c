@@ -4,6 +4,12 @@
 
 #include <string.h>
 
+/* Of the two nodes that have the newest entries, one loses its data; the other dies
+ * when it has sent the first its snapshot, and not yet the entries after that. */
+#define PLAN_HALF_REJOINED                                                             \
+    "0 durable - 3000 2, 2000 mark leader, 2000 isolate m2 3000, 2600 flip m1 100, "   \
+    "2600/installed kill m0 8000, 2600/installed uncut -"
+
 static const struct mutant mutants[] = {
     /* The ordering rules of the log (docs/raft.md). R5 and R6 are not here: what waits
      * is only a range of indexes of a log that a leader does not change, and what was
@@ -21,9 +27,12 @@ static const struct mutant mutants[] = {
     {.name = "r7",
      .what = "entries are applied before the commit",
      .broken = BROKEN_R7},
+    /* While a follower's snapshot waits for its disk, it falls behind. */
     {.name = "r8",
      .what = "a snapshot that an install overtook is fed",
-     .broken = BROKEN_R8},
+     .broken = BROKEN_R8,
+     .plan = "0 durable - 5000 1, 1000 mark leader, 1000 sluggish m1 2000 6000, "
+             "3000 isolate m1 3000"},
     {.name = "r9",
      .what = "a log that does not join its snapshot is kept",
      .broken = BROKEN_R9},
@@ -44,7 +53,7 @@ static const struct mutant mutants[] = {
     {.name = "g6",
      .what = "entries from below the log",
      .broken = BROKEN_G6,
-     .plan = "900 twice - 4000 1000, 1000 grow -",
+     .plan = "0 twice - 4000 1000, 100 grow -, 100 grow -",
      .needs_members = true},
     {.name = "g9",
      .what = "a change is submitted with others",
@@ -80,16 +89,21 @@ static const struct mutant mutants[] = {
     {.name = "strict",
      .what = "a node whose data was set aside has grace and relaxation",
      .broken = BROKEN_GATE_STRICT,
-     .plan = "2000 mark leader, 2000 isolate m2 3000, 2600 flip m1 100, "
-             "2600/start+20 kill m0 8000, 2600/start+20 uncut -",
+     .plan = PLAN_HALF_REJOINED,
      .needs_chaos = true},
+    /* Both followers lose seconds of entries that the leader has in a snapshot. One is
+     * elected, the other dies: the new leader needs the old one for a majority. */
     {.name = "ahead",
      .what = "a snapshot ahead of the leader's log is no conflict",
      .broken = BROKEN_AHEAD,
+     .plan = "0 durable - 3400 1, 800 mark leader, 800 sluggish m1 2600 4000, "
+             "800 sluggish m2 2600 4000, 3400 isolate m0 7000, 3400 crash m1 20, "
+             "3400 crash m2 20, 3400/vote+30 kill it 8000, 3400/vote+30 uncut -",
      .needs_chaos = true},
     {.name = "rejoin",
      .what = "a node whose data was set aside is not gated",
-     .broken = BROKEN_REJOIN},
+     .broken = BROKEN_REJOIN,
+     .plan = PLAN_HALF_REJOINED},
     {.name = "chain",
      .what = "a node has applied something else than the others",
      .broken = BROKEN_CHAIN},
@@ -122,9 +136,13 @@ static const struct mutant mutants[] = {
      .broken = BROKEN_UNDO},
     {.name = "twice", .what = "a record is applied twice", .broken = BROKEN_TWICE},
     {.name = "hold", .what = "a hold is dropped at failover", .broken = BROKEN_HOLD},
+    /* Ids of durability 0 run ahead of the log. Then all restart with their clocks set
+     * back, so that cluster time goes on from the log's last stamp. */
     {.name = "floor",
      .what = "ids of a new leader begin where the clock is",
-     .broken = BROKEN_FLOOR},
+     .broken = BROKEN_FLOOR,
+     .plan = "1000 durable - 9000 0, 2000 stall all 800, 2700 jump all 0 -60000, "
+             "2700 kill all 100"},
     {.name = "save", .what = "an epoch saves no sessions", .broken = BROKEN_SAVE},
     {.name = "delay", .what = "a delay ends 300 ms early", .broken = BROKEN_DELAY},
     {.name = "order",

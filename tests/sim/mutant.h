@@ -13,7 +13,9 @@ struct mutant {
     const char *name;
     const char *what;
     enum broken broken;
-    /* For what is too rare at random: a directed plan, for all seeds of the world. */
+    /* For what is too rare at random: a directed plan, which is tried in one world
+     * after the other. It should work in one of ten or more: any change of the
+     * simulator or the product makes other worlds of the same numbers. */
     const char *plan;
     bool needs_members; /* only seeds where nodes come and go can show it */
     bool needs_chaos;   /* only MODE_CHAOS */
