@@ -95,7 +95,9 @@ subscriber_settle_time(struct sim *s, struct sim_client *c, uint64_t key)
     struct holding *h = c->chain == NULL
                             ? NULL
                             : checker_holding(c->chain, checker_known(s->checker, key));
-    if (h == NULL)
+    /* The logout of drain() waits for all replies: each ack would bring the next
+     * message and put it off, for as long as messages wait. */
+    if (h == NULL || (s->is_stopping && !c->is_fresh))
         return;
     if (may_settle(c))
         settle(s, c, h, s->is_stopping || !sim_chance(s, 150));
