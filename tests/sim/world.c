@@ -4,6 +4,7 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "checker.h"
+#include "client.h"
 #include "pull.h"
 
 #include <stdarg.h>
@@ -274,6 +275,19 @@ close_world(struct sim *s)
     mem_free(s->heap);
 }
 
+/* A busy world may leave a backlog that takes longer than SIM_QUIET_US to work off.
+ * Time is added for it; clients that never finish are still found, only later. */
+static bool
+is_draining(const struct sim *s)
+{
+    if (s->now_us >= s->options.duration_ms * 1000 + 2 * SIM_QUIET_US)
+        return false;
+    for (uint32_t i = 0; i < s->client_count; i++)
+        if (s->clients[i].kind == CLIENT_SUBSCRIBER && !s->clients[i].is_gone)
+            return true;
+    return false;
+}
+
 static void
 run_events(struct sim *s)
 {
@@ -282,6 +296,10 @@ run_events(struct sim *s)
         struct sim_event e = pop(s);
         s->now_us = e.at_us;
         trace(s, &e);
+        if (e.type == EVENT_END && is_draining(s)) {
+            sim_push(s, s->now_us + SIM_QUIET_US, &e);
+            continue;
+        }
         if (e.type == EVENT_END && (tries == 50 || checker_is_quiet(s)))
             return;
         if (e.type == EVENT_END) {
