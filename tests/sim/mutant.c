@@ -125,9 +125,11 @@ static const struct mutant mutants[] = {
     {.name = "early",
      .what = "replies leave before the commit",
      .broken = BROKEN_EARLY},
+    /* Deliveries of durability 0 wait for a commit while they are deleted. */
     {.name = "read",
      .what = "an administrator's read rests on nothing",
-     .broken = BROKEN_READ},
+     .broken = BROKEN_READ,
+     .plan = "0 durable - 9000 0, 500 sluggish all 9000 200"},
     {.name = "clock",
      .what = "cluster time follows a jump of the wall clock",
      .broken = BROKEN_CLOCK},
