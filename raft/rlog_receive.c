@@ -9,6 +9,8 @@
 #define TERM_AHEAD_MAX (UINT64_C(1) << 32)
 
 static const char peer_address[] = "peer";
+static const char snapshot_conflict[] =
+    "the snapshot here conflicts with the leader's log";
 
 static bool
 term_is_sane(const struct rlog *r, uint64_t term)
@@ -105,6 +107,16 @@ is_below_log(struct rlog *r, uint64_t peer, const struct raft_append_entries *ae
  * which was committed here. Without this its messages would be dropped (G6) for as long
  * as its log is the shorter one. */
 static bool
+contradicts_snapshot(const struct rlog *r, uint64_t index, uint64_t term)
+{
+    const struct rlog_snapshot_meta *s = &r->snapshot;
+    if (index > s->index)
+        return false;
+    return term > s->term || (index == s->index && term != s->term);
+}
+
+/* By the last entry that the message shows of those that our snapshot covers. */
+static bool
 is_behind_snapshot(const struct rlog *r, const struct raft_append_entries *ae)
 {
     const struct rlog_snapshot_meta *s = &r->snapshot;
@@ -116,7 +128,7 @@ is_behind_snapshot(const struct rlog *r, const struct raft_append_entries *ae)
     uint64_t term = at == ae->prev_log_index
                         ? ae->prev_log_term
                         : r->in_entries[at - ae->prev_log_index - 1].term;
-    return term > s->term || (at == s->index && term != s->term);
+    return contradicts_snapshot(r, at, term);
 }
 
 static enum status
@@ -135,7 +147,7 @@ receive_append(struct rlog *r, uint64_t peer, struct blob *frame)
         rlog_fast_heard(r, peer);
     }
     if (ae.term >= term && is_behind_snapshot(r, &ae)) {
-        rlog_fatal(r, ST_CONFLICT, "the snapshot here conflicts with the leader's log");
+        rlog_fatal(r, ST_CONFLICT, snapshot_conflict);
         return ST_OK;
     }
     if (is_below_log(r, peer, &ae))
@@ -220,6 +232,11 @@ receive_append_result(struct rlog *r, uint64_t peer, struct slice body)
     }
     feed(r, peer, &m, &src);
     rlog_pump(r, p);
+    /* AHEAD: probes go back along the log, and may never show the peer an entry of
+     * this term. Until one is committed, we also say where our log ends. */
+    if (rlog_is_leader(r) && !r->is_stopped &&
+        rlog_term_of(r, r->commit) != raft_current_term(&r->raft))
+        rlog_tell_position(r, peer, true);
     return ST_OK;
 }
 
@@ -309,7 +326,12 @@ receive_position(struct rlog *r, uint64_t peer, struct slice body)
     struct rlog_position position;
     if (rlog_wire_get_position(body, &position) != ST_OK)
         return ST_INVALID;
-    rlog_gate_position(r, rlog_peer(r, peer), &position);
+    if (peer == rlog_known_leader(r) &&
+        position.last_term == raft_current_term(&r->raft) &&
+        contradicts_snapshot(r, position.last_index, position.last_term))
+        rlog_fatal(r, ST_CONFLICT, snapshot_conflict);
+    else
+        rlog_gate_position(r, rlog_peer(r, peer), &position);
     return ST_OK;
 }
 

@@ -18,7 +18,7 @@ enum rlog_frame_kind {
     RLOG_FRAME_VOTE = 3, /* RequestVote, also of a pre-vote */
     RLOG_FRAME_VOTE_RESULT = 4,
     RLOG_FRAME_TIMEOUT_NOW = 5,
-    RLOG_FRAME_POSITION = 6,       /* restart gate: last term and index of the sender */
+    RLOG_FRAME_POSITION = 6,       /* GATE, AHEAD: last term and index of the sender */
     RLOG_FRAME_SNAPSHOT_OFFER = 7, /* leader: meta of the snapshot it wants to send */
     RLOG_FRAME_SNAPSHOT_CHUNK = 8, /* bytes of the image follow */
     RLOG_FRAME_SNAPSHOT_ACK = 9,   /* follower: written up to here; or give up */

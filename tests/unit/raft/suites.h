@@ -13,6 +13,7 @@ Suite *suite_guards(void);
 Suite *suite_rules(void);
 Suite *suite_gate(void);
 Suite *suite_rejoin(void);
+Suite *suite_conflict(void);
 Suite *suite_room(void);
 Suite *suite_snapshots(void);
 Suite *suite_disk(void);

@@ -1,5 +1,5 @@
 /* A node whose log was set aside comes back: blank, strictly gated, and missed by the
- * leader that counts on what it had. And logs that contradict each other. */
+ * leader that counts on what it had. */
 #include "tests/unit/raft/scenario.h"
 #include "tests/unit/raft/suites.h"
 
@@ -400,78 +400,6 @@ START_TEST(restarts_and_broken_links_cost_no_term)
 }
 END_TEST
 
-/* ---- logs that contradict each other ---- */
-
-/* A snapshot up to 8 of term 2, with nothing below it in the log. */
-static void
-with_snapshot(struct lone *l)
-{
-    lone_start(l);
-    lone_follow(l, 2, 8);
-    lone_append(l, 2, 2, 8, 2, 0, 8, 0);
-    rig_snapshot(l->rig, l->n);
-    memdisk_deliver(&l->n->disk, l->n->r, l->rig->now_ms);
-    ck_assert_uint_eq(rig_status(l->n).snapshot_index, 8);
-    rig_stop(l->rig, 1, false, false);
-    l->n->disk.keep_first = 9;
-    ck_assert_int_eq(rig_start(l->rig, 1, false), ST_OK);
-    links_up(l);
-    ck_assert_uint_eq(rig_status(l->n).first_index, 9);
-}
-
-static bool
-ahead_of_leader(void)
-{
-    struct lone l;
-    with_snapshot(&l);
-    lone_append(&l, 3, 4, 4, 2, 2, 0, 0); /* of term 4, where ours end in term 2 */
-    bool ok = l.n->fatal == ST_CONFLICT && rig_status(l.n).role == RLOG_STOPPED;
-    lone_end(&l);
-    return ok;
-}
-
-START_TEST(a_snapshot_ahead_of_a_leader_with_another_log_is_a_conflict)
-{
-    scenario_check(ahead_of_leader, BROKEN_AHEAD);
-}
-END_TEST
-
-START_TEST(a_leader_that_has_our_snapshots_entries_is_none)
-{
-    struct lone l;
-    with_snapshot(&l);
-    lone_append(&l, 3, 4, 4, 2, 0, 0, 0);
-    lone_append(&l, 3, 4, 8, 2, 0, 0, 0);
-    lone_append(&l, 3, 3, 7, 1, 1, 0, 0); /* an older term's: not heard */
-    lone_append(&l, 3, 4, 8, 2, 3, 0, 0);
-    ck_assert_int_eq(l.n->fatal, ST_OK);
-    ck_assert_uint_eq(rig_status(l.n).last_index, 11);
-    lone_end(&l);
-}
-END_TEST
-
-START_TEST(an_entry_at_the_end_of_our_snapshot_with_another_term_is_a_conflict)
-{
-    struct lone l;
-    with_snapshot(&l);
-    lone_append(&l, 3, 4, 8, 1, 1, 0, 0);
-    ck_assert_int_eq(l.n->fatal, ST_CONFLICT);
-    lone_end(&l);
-}
-END_TEST
-
-START_TEST(what_the_library_refuses_is_a_conflict)
-{
-    struct lone l;
-    lone_start(&l);
-    lone_follow(&l, 2, 8);
-    lone_append(&l, 2, 2, 8, 2, 0, 6, 0);
-    lone_append(&l, 3, 4, 5, 3, 1, 0, 0);
-    ck_assert_int_eq(l.n->fatal, ST_CONFLICT);
-    lone_end(&l);
-}
-END_TEST
-
 Suite *
 suite_rejoin(void)
 {
@@ -490,11 +418,6 @@ suite_rejoin(void)
     tcase_add_test(t, a_leader_counts_anew_what_a_peer_has_that_lost_something);
     tcase_add_test(t, a_peer_that_is_gated_is_counted_anew_once_for_each_link);
     tcase_add_test(t, restarts_and_broken_links_cost_no_term);
-    tcase_add_test(t, a_snapshot_ahead_of_a_leader_with_another_log_is_a_conflict);
-    tcase_add_test(t, a_leader_that_has_our_snapshots_entries_is_none);
-    tcase_add_test(t,
-                   an_entry_at_the_end_of_our_snapshot_with_another_term_is_a_conflict);
-    tcase_add_test(t, what_the_library_refuses_is_a_conflict);
     suite_add_tcase(s, t);
     return s;
 }
