@@ -26,7 +26,8 @@
 #define LIMIT_REASON_BYTES      256 /* what a consumer says of a message that failed */
 #define LIMIT_LINK_UNSENT_BYTES (1u << 20) /* then a link is given no message */
 #define LIMIT_LINK_SHARE_BYTES                                                         \
-    8192 /* one link for so much of the memory for messages */
+    8192                         /* one link for so much of the memory for messages */
+#define LIMIT_LINKS       250000 /* of all connections */
 #define LIMIT_AUTO_QUEUES (LIMIT_QUEUES / 10 * 9) /* then using a name makes no queue */
 
 /* Access keys (parcel/access.h). */

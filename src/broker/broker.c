@@ -212,6 +212,7 @@ broker_tick(struct broker *b, uint64_t now_ms, uint64_t wall_ms)
     note_behind(b);
     b->assigns_left = TURN_ASSIGNS;
     b->rows = b->expired = 0;
+    b->released = 0;
     b->leases_ended = 0;
     dispatch_dirty(b);
     struct timer *timer;

@@ -49,6 +49,7 @@ client_new(struct broker *b, struct part *part, struct request *login)
     map_insert(&b->clients, &c->in_clients, hash_id(c->id));
     list_push_back(&part->clients, &c->in_part);
     if (c->is_link) {
+        b->links++;
         client_open(c);
     } else {
         c->login = login;
@@ -69,6 +70,14 @@ client_open(struct client *c)
 }
 
 void
+client_set_taken(struct broker *b, struct client *c, uint64_t bytes)
+{
+    b->taken_bytes += bytes - c->taken_bytes;
+    c->part->taken_bytes += bytes - c->taken_bytes;
+    c->taken_bytes = bytes;
+}
+
+void
 client_free(struct broker *b, struct client *c)
 {
     assert(c->seat == NULL);
@@ -76,6 +85,8 @@ client_free(struct broker *b, struct client *c)
         c->part->logged_in[c->type][c->role]--;
         c->part->tasks--;
     }
+    b->links -= c->is_link;
+    client_set_taken(b, c, 0);
     c->part->used_ms = b->clock.time_ms;
     timer_cancel(b, &c->push);
     if (list_is_linked(&c->in_copy))

@@ -15,6 +15,8 @@ struct client *client_find(struct broker *b, uint64_t id);
 struct client *client_new(struct broker *b, struct part *part, struct request *login);
 /* Logged in: counts. */
 void client_open(struct client *c);
+/* Sets its taken_bytes, and the sums of them. */
+void client_set_taken(struct broker *b, struct client *c, uint64_t bytes);
 /* Forgets it: counts, timers, the login's request. Its seat must be gone. */
 void client_free(struct broker *b, struct client *c);
 

@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "broker/call.h"
+#include "broker/client.h"
 #include "broker/delay.h"
 #include "broker/effects.h"
 #include "broker/expiry.h"
@@ -207,6 +208,7 @@ take(struct broker *b, struct part *part, struct message *m, struct seat *seat)
     part->queue->totals.redelivered += d->deliveries++ > 0;
     delay_message_leaves(part, m);
     client_deliver(b, seat->client, d, settle_message(b, part, m, true));
+    client_set_taken(b, seat->client, unsent_bytes(seat->client));
     seat_update(b, seat);
 }
 
@@ -299,6 +301,8 @@ client_progress(struct broker *b, struct client *c, const struct signal *signal)
         c->frames_sent = signal->frames_sent;
     if (c->seat == NULL)
         return;
+    if (c->seat->is_taking)
+        client_set_taken(b, c, unsent_bytes(c));
     seat_update(b, c->seat);
     dispatch(b, c->part);
 }

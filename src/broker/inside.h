@@ -32,7 +32,7 @@
 /* How much of one kind one turn does before the others have theirs. */
 #define TURN_ASSIGNS     4096 /* and one more for each event */
 #define TURN_RIPE        4096 /* delayed messages passed over, a queue */
-#define TURN_RELEASE     4096 /* messages given back by sessions whose time is up */
+#define TURN_RELEASE     4096 /* messages given back by sessions that end, in all queues */
 #define TURN_EXPIRED     2048 /* messages that expire one by one */
 #define TURN_LEASES      1024 /* leases that end, in all queues */
 #define TURN_ROWS        256  /* of statistics */
@@ -59,7 +59,8 @@ struct part {
     struct timer timers[PART_TIMERS];
     struct runner *runners[RUN_KINDS]; /* or NULL */
     uint64_t logged_in[QUEUE_TYPE_COUNT][ROLE_COUNT];
-    uint64_t tasks; /* the sum of these */
+    uint64_t tasks;       /* the sum of these */
+    uint64_t taken_bytes; /* of its clients */
     uint64_t delayed;
     bool is_ripening; /* ripe has not passed over all whose delay has ended */
     struct waiting_walk ripe;
@@ -108,6 +109,7 @@ struct client {
     uint64_t charged;      /* their bytes */
     uint64_t sent;         /* of these, handed to TLS */
     uint64_t frames_sent;
+    uint64_t taken_bytes; /* of messages that have left their queue and are not sent */
     struct timer push;
     uint64_t push_ms;
     enum client_phase phase;
@@ -142,6 +144,9 @@ struct broker {
     uint64_t queue_settings[SETTING_COUNT];
     uint32_t rows;         /* of statistics that were due this turn */
     uint32_t leases_ended; /* this turn */
+    uint64_t released;     /* this turn: messages of sessions that ended */
+    uint64_t links;
+    uint64_t taken_bytes; /* of all parts */
 };
 
 static inline struct part *

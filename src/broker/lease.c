@@ -70,6 +70,7 @@ void
 return_unseen(struct broker *b, struct message *m, uint64_t order)
 {
     struct record_return back = {.id = m->id, .order = order, .is_unseen = 1};
+    m->queue->totals.returned++;
     return_one(b, m, &back);
 }
 

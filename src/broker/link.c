@@ -5,7 +5,6 @@
 #include "broker/dispatch.h"
 #include "broker/effects.h"
 #include "broker/inside.h"
-#include "broker/lease.h"
 #include "broker/session.h"
 #include "queue/level.h"
 
@@ -53,7 +52,8 @@ find_part(struct broker *b, const struct link_fields *link, struct part **ret_pa
     if (part_of(q)->tasks >= q->settings[SETTING_MAX_TASKS])
         return FAILURE_TASKS;
     /* A connection has thousands of links, and they may name any queue. */
-    if (b->clients.count >= b->messages_most / LIMIT_LINK_SHARE_BYTES)
+    if (b->links >= LIMIT_LINKS ||
+        b->links >= b->messages_most / LIMIT_LINK_SHARE_BYTES)
         return FAILURE_NO_MEMORY;
     *ret_part = part_of(q);
     return 0;
@@ -96,10 +96,12 @@ link_credit(struct broker *b, struct client *c, struct request *r)
 void
 link_detach(struct broker *b, struct client *c)
 {
-    LIST_FOREACH_SAFE (node, &c->seat->session->held) {
+    struct list_node *head = &c->seat->session->held.head;
+    for (struct list_node *node = head->prev; node != head; node = node->prev) {
         struct message *m = CONTAINER_OF(node, struct message, in_held);
-        if (m->sent_mark > c->frames_sent)
-            return_to_place(b, m);
+        if (m->sent_mark <= c->frames_sent)
+            break;
+        m->is_unseen = true;
     }
-    session_logout(b, c);
+    session_end_link(b, c);
 }

@@ -24,9 +24,10 @@
 
 /* By all queues. */
 static uint64_t
-kept_bytes(const struct state *s)
+kept_bytes(const struct broker *b)
 {
-    return s->messages_bytes + s->dedups * DEDUP_COST_BYTES;
+    return b->state->messages_bytes + b->taken_bytes +
+           b->state->dedups * DEDUP_COST_BYTES;
 }
 
 /* Protocols refuse with a code of their own what clients get wrong; but the state, which
@@ -66,7 +67,8 @@ publish_check(const struct broker *b,
     if (q->counts.messages >= q->settings[SETTING_MAX_MESSAGES])
         return FAILURE_QUEUE_FULL;
     uint64_t cost = (uint64_t)publish->body->size + COST_EXTRA;
-    if (q->counts.memory_bytes + cost > q->settings[SETTING_MAX_MESSAGES_MEMORY])
+    if (q->counts.memory_bytes + part->taken_bytes + cost >
+        q->settings[SETTING_MAX_MESSAGES_MEMORY])
         return FAILURE_QUEUE_MEMORY;
     if (publish->body->size > BODY_MOST_BYTES)
         return FAILURE_QUEUE_MEMORY;
@@ -75,7 +77,7 @@ publish_check(const struct broker *b,
         return FAILURE_LEVEL;
     if (!is_sound(publish))
         return FAILURE_INTERNAL;
-    if (b->is_memory_short || kept_bytes(b->state) + cost > b->messages_most)
+    if (b->is_memory_short || kept_bytes(b) + cost > b->messages_most)
         return FAILURE_NO_MEMORY;
     return b->is_full && publish->fields.durability > 0 ? FAILURE_NO_ROOM : 0;
 }

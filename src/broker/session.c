@@ -157,17 +157,19 @@ holds_volatile(const struct session *x)
     return false;
 }
 
-/* What was sent to nobody goes back first, with the orders that it would get in its
- * place among the others. */
+/* What was sent to nobody goes back first: a link's to where it was, else with the orders
+ * that it would get in its place among the others. */
 static void
 return_all_unseen(struct broker *b, const struct session *x)
 {
-    if (x->queue->settings[SETTING_MAX_DELIVERIES] == 0)
+    if (!x->is_link && x->queue->settings[SETTING_MAX_DELIVERIES] == 0)
         return;
     uint64_t order = x->queue->next_order + x->held_count;
     LIST_FOREACH_SAFE (node, &x->held) {
         struct message *m = CONTAINER_OF(node, struct message, in_held);
-        if (m->is_unseen)
+        if (m->is_unseen && x->is_link)
+            return_to_place(b, m);
+        else if (m->is_unseen)
             return_unseen(b, m, order++);
     }
 }
@@ -184,8 +186,9 @@ seat_end(struct broker *b, struct seat *seat, enum record_type type)
     assert(!tree_is_linked(&seat->in_room) && !tree_is_linked(&seat->in_saved));
     uint64_t stamp_ms = batch_begin_now(b, false);
     struct returning how = returns_begin(b, part->queue, stamp_ms);
-    part->queue->totals.returned += x->held_count;
+    b->released += 1 + x->held_count;
     return_all_unseen(b, x);
+    part->queue->totals.returned += x->held_count;
     struct record_session fields = {
         .session = x->number,
         .order = how.order,
@@ -234,38 +237,51 @@ note_sent(const struct session *x, uint64_t frames_sent)
     }
 }
 
+static void
+seat_save(struct broker *b, struct seat *seat)
+{
+    uint64_t stamp_ms = batch_begin_now(b, false);
+    session_save(b->state, seat->session, stamp_ms);
+    struct record_session fields = {.session = seat->session->number};
+    batch_add_session(b, seat->part, RECORD_SESSION_SAVE, &fields);
+    tree_insert(&seat->part->saved, &seat->in_saved);
+    sessions_schedule(b, seat->part);
+}
+
+void
+session_end_link(struct broker *b, struct client *c)
+{
+    struct seat *seat = c->seat;
+    seat_leave(seat);
+    if (b->released < TURN_RELEASE || seat->session->held_count == 0)
+        seat_end(b, seat, RECORD_SESSION_END);
+    else
+        seat_save(b, seat);
+}
+
 void
 session_drop(struct broker *b, struct client *c)
 {
     struct seat *seat = c->seat;
     struct session *x = seat->session;
-    struct part *part = seat->part;
-    const struct queue *q = part->queue;
+    const struct queue *q = x->queue;
     note_sent(x, c->frames_sent);
     seat_leave(seat);
     bool has_room = q->counts.saved_sessions < q->settings[SETTING_MAX_TASKS];
-    if (x->held_count == 0 && !(x->has_received && has_room)) {
+    if (x->held_count == 0 && !(x->has_received && has_room))
         seat_end(b, seat, RECORD_SESSION_END);
-        return;
-    }
-    uint64_t stamp_ms = batch_begin_now(b, false);
-    session_save(b->state, x, stamp_ms);
-    struct record_session fields = {.session = x->number};
-    batch_add_session(b, part, RECORD_SESSION_SAVE, &fields);
-    tree_insert(&part->saved, &seat->in_saved);
-    sessions_schedule(b, part);
+    else
+        seat_save(b, seat);
 }
 
 void
 sessions_expire(struct broker *b, struct part *part)
 {
     struct tree_node *first;
-    int64_t left = TURN_RELEASE;
-    while (left > 0 && (first = tree_first(&part->saved)) != NULL) {
+    while (b->released < TURN_RELEASE && (first = tree_first(&part->saved)) != NULL) {
         struct seat *seat = CONTAINER_OF(first, struct seat, in_saved);
         if (session_deadline_ms(seat->session) > b->clock.time_ms)
             break;
-        left -= 1 + (int64_t)seat->session->held_count;
         tree_remove(&part->saved, first);
         seat_end(b, seat, RECORD_SESSION_END);
     }

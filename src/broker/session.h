@@ -40,6 +40,9 @@ void session_continue(struct broker *b,
                       bool is_replay);
 /* The connection's session ends: what it held goes to others. */
 void session_logout(struct broker *b, struct client *c);
+/* The same for a link. Thousands may end with one connection: beyond a turn's share they
+ * are saved with no time left, for sessions_expire(). */
+void session_end_link(struct broker *b, struct client *c);
 /* Ended by an operator, saved or not: it leaves its connection, and what it held goes
  * to others. The caller closes the connection and dispatches. */
 void session_finish(struct broker *b, struct seat *seat);

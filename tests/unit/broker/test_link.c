@@ -344,6 +344,47 @@ START_TEST(an_unused_queue_stays_while_it_has_a_message)
 }
 END_TEST
 
+START_TEST(links_that_end_together_give_back_over_several_turns)
+{
+    enum { LINKS = 3 * TURN_RELEASE / LIMIT_CAPACITY };
+    for (int i = 1; i < LINKS * LIMIT_CAPACITY; i++)
+        publish("x", 0);
+    publish("z", 0);
+    for (uint32_t i = 0; i < LINKS; i++) {
+        world_tick(&w, 1);
+        attach(FIRST + i, LIMIT_CAPACITY);
+    }
+    hear();
+    for (uint32_t i = 0; i < LINKS; i++)
+        detach(FIRST + i, LIMIT_CAPACITY - (i == LINKS - 1));
+    for (uint64_t turns = 3; turns-- > 0; world_tick(&w, 1))
+        ck_assert_uint_eq(world_queue(&w)->counts.held, turns * TURN_RELEASE);
+    attach(FIRST, 1);
+    ck_assert_str_eq(hear(), "2:z1"); /* it was never sent */
+}
+END_TEST
+
+START_TEST(what_is_taken_needs_room_in_its_queue_until_it_is_sent)
+{
+    static const uint8_t large[600000] = {'a'};
+    struct request *r = attaching(FIRST, "demo");
+    r->login->link.is_taking = true;
+    world_send(&w, r);
+    credit(FIRST, 10, 0);
+    set_setting(&w, SETTING_MAX_MESSAGES_MEMORY, 1u << 20);
+    world_send(&w, publishing(slice_of(large, sizeof large), ""));
+    world_send(&w, publishing(slice_of(large, sizeof large), ""));
+    ck_assert_str_eq(hear(), "2:a1 1:211");
+    struct signal *progress = world_signal(PARCEL_PROGRESS, number(FIRST));
+    progress->bytes_sent = sizeof large;
+    broker_handle(w.b, &progress->parcel);
+    world_send(&w, publishing(slice_of(large, sizeof large), ""));
+    detach(FIRST, 1);
+    world_send(&w, publishing(slice_of(large, sizeof large), ""));
+    ck_assert_str_eq(hear(), "2:a1");
+}
+END_TEST
+
 Suite *
 suite_link(void)
 {
@@ -365,6 +406,8 @@ suite_link(void)
     tcase_add_test(tc, each_request_of_a_refused_link_is_answered);
     tcase_add_test(tc, a_queue_comes_when_used_and_goes_a_day_after_its_last_use);
     tcase_add_test(tc, an_unused_queue_stays_while_it_has_a_message);
+    tcase_add_test(tc, links_that_end_together_give_back_over_several_turns);
+    tcase_add_test(tc, what_is_taken_needs_room_in_its_queue_until_it_is_sent);
     suite_add_tcase(suite, tc);
     return suite;
 }
