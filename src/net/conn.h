@@ -5,8 +5,8 @@
  *   conn_read.c     bytes from the socket; back-pressure
  *   conn_speak.c    the calls to its protocol, and what the protocol may ask of us
  *   conn_write.c    bytes to the socket; what was sent; the end of stream
- *   conn_line.c, conn_stranger.c, conn_weight.c   each a part of how memory is kept
- *                   small: see there
+ *   conn_copy.c, conn_line.c, conn_stranger.c, conn_weight.c   each a part of how
+ *                   memory is kept small: see there
  *   conn_state.c    states, stopping and dropping: what all the others use
  *
  * What they call of each other is in conn_steps.h; the states and their meaning are in
@@ -47,6 +47,7 @@ struct conn {
     struct list_node in_drained;
     struct list_node in_line;
     struct list_node in_long;
+    struct list_node in_copies;
     struct worker *worker;
     const struct net_door *door; /* where it came in */
     struct stream stream; /* what its protocol sees; stream.state is NULL until TLS is
@@ -60,8 +61,9 @@ struct conn {
     bool wants_write : 1; /* write_event is added */
     bool is_stalled : 1;  /* back-pressure: not read from */
     bool is_blocked : 1;  /* the socket took less than we had */
-    bool is_counted : 1;  /* in closes_total */
-    bool has_slot : 1;    /* counted in queue->connections */
+    bool is_broken : 1; /* it never will: what the client sent is taken until ends_ms */
+    bool is_counted : 1; /* in closes_total */
+    bool has_slot : 1;   /* counted in queue->connections */
     bool write_wants_read : 1;
     bool read_wants_write : 1;
     uint8_t source[LOGIN_SOURCE_BYTES]; /* who it is, from its first login on */
@@ -70,7 +72,7 @@ struct conn {
     uint64_t taken_ms;   /* the socket last took a byte, or there was nothing to take */
     uint64_t stalled_ms; /* since when it is */
     uint64_t login_ms;   /* the first login was whole; 0: it was not yet */
-    uint64_t ends_ms;    /* FLUSH, LINGER: deadline */
+    uint64_t ends_ms;    /* FLUSH, LINGER, broken: deadline */
     uint64_t probed_ms;  /* since when a sign of life is awaited; 0 = none is */
     struct admission_entry *admission; /* NULL from OPEN on */
     struct directory_queue *queue;     /* the first that its protocol found, or NULL */
@@ -84,7 +86,9 @@ struct conn {
     size_t wanted_bytes;   /* in line: what there must be room for */
 
     struct backlog backlog;
-    size_t weight; /* as counted in the worker's share */
+    size_t
+        grown_bytes; /* by how much the last delivery is longer than the broker thinks */
+    size_t weight;   /* as counted in the worker's share */
 
     uint64_t socket_read; /* as counted so far, see conn_account() */
     uint64_t socket_written;

@@ -75,8 +75,11 @@ static bool
 is_in_the_way(const struct conn *c, uint64_t now_ms)
 {
     uint64_t enough_ms = SILENT_MOST_MS + held_bytes(c) / SLOWEST_RATE;
-    return !c->is_stalled && (now_ms >= c->stream.active_ms + SILENT_MOST_MS ||
-                              now_ms >= c->stream.partial.since_ms + enough_ms);
+    if (c->is_stalled) /* by us, unless it is for what it does not read */
+        return c->is_blocked && c->stream.unanswered_requests == 0 &&
+               !conn_is_drained(c) && now_ms >= c->stalled_ms + SILENT_MOST_MS;
+    return now_ms >= c->stream.active_ms + SILENT_MOST_MS ||
+           now_ms >= c->stream.partial.since_ms + enough_ms;
 }
 
 static void

@@ -18,6 +18,7 @@
 #define READS_A_TURN    4    /* of WORKER_BUFFER_BYTES at most */
 #define RECORDS_A_READ  256  /* each costs its decryption, however little it holds */
 #define LITTLE_BYTES    8192 /* far less than one read of the socket takes */
+#define TURN_MOST_BYTES (4u << 20) /* of all connections; then each has one record */
 #define DISCARDS_A_TURN 8
 #define END_OF_STREAM   "end of stream"
 
@@ -153,12 +154,20 @@ has_pending(const struct conn *c)
     return c->ssl != NULL && SSL_has_pending(c->ssl) != 0;
 }
 
+static bool
+has_read_much(const struct worker *w)
+{
+    return w->counts.received_bytes_total - w->share.received_before >= TURN_MOST_BYTES;
+}
+
 /* Fills the worker's buffer. ret_is_empty: there was no more. */
 static size_t
 fill(struct conn *c, bool *ret_is_empty, const char **ret_end)
 {
     size_t size = 0;
-    unsigned most = share_is_free(&c->worker->share) ? RECORDS_A_READ : 1;
+    unsigned most = share_is_free(&c->worker->share) && !has_read_much(c->worker)
+                        ? RECORDS_A_READ
+                        : 1;
     for (unsigned i = 0; i < most && size + OUTPUT_RECORD_BYTES <= WORKER_BUFFER_BYTES;
          i++) {
         size_t got =
@@ -221,9 +230,16 @@ conn_read(struct conn *c)
             end_of_input(c, end);
             return;
         }
+        if (has_read_much(c->worker))
+            break;
     }
     if (!is_empty && conn_is_reading(c) && !c->is_stalled)
         conn_mark_ready(c); /* its turn comes again */
+    /* What protocols keep may be many times what was read. Not at each excess: shedding
+     * looks at all connections. */
+    const struct share *share = &c->worker->share;
+    if (share->unread_bytes - share->unread_bytes / 8 > share->unread_most)
+        conn_shed(c->worker, share->unread_most);
 }
 
 void

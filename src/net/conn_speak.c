@@ -92,7 +92,12 @@ conn_give(struct conn *c, struct parcel *parcel)
 {
     struct stream *s = stream_of(c);
     uint64_t start = output_end(&s->out);
+    size_t charge = parcel->kind == PARCEL_DELIVERY
+                        ? CONTAINER_OF(parcel, struct delivery, parcel)->charge_bytes
+                        : SIZE_MAX;
     c->door->protocol->give(s, parcel);
+    if (output_end(&s->out) - start > charge)
+        c->grown_bytes = output_end(&s->out) - start - charge;
     act_on(c, start);
 }
 
@@ -197,8 +202,8 @@ log_in(struct stream *s, struct request *r)
     memcpy(r->login->source, c->source, sizeof(c->source));
     if (c->login_ms == 0)
         c->login_ms = worker_now_ms(c->worker);
-    /* Without its size: a stranger's bytes count with its address. */
-    stream_ask(s, r, 0, LOGIN_REPLY_BYTES);
+    /* A stranger's bytes count with its address. */
+    stream_ask(s, r, s->is_known ? sizeof(*r->login) : 0, LOGIN_REPLY_BYTES);
     return login;
 }
 
@@ -218,9 +223,16 @@ peer_name(struct stream *s)
     return c->ssl == NULL ? slice_of(NULL, 0) : tls_client_name(c->ssl);
 }
 
+static bool
+may_copy(struct stream *s)
+{
+    return conn_may_copy(CONTAINER_OF(s, struct conn, stream));
+}
+
 const struct stream_calls *
 conn_calls(void)
 {
-    static const struct stream_calls calls = {find_queue, log_in, log_out, peer_name};
+    static const struct stream_calls calls = {find_queue, log_in, log_out, peer_name,
+                                              may_copy};
     return &calls;
 }

@@ -23,7 +23,8 @@
  *  C2 When wants_read is false in STRANGER or OPEN, the connection is stalled or has
  *     said all; who ends a stall puts it on the ready list, because TLS or rest may
  *     hold bytes that no poll tells of.
- *  C3 A connection with output not handed over is dirty, or blocked with wants_write.
+ *  C3 A connection with output not handed over is dirty, blocked with wants_write, or
+ *     broken.
  *  C4 The core hears CLOSED exactly once for each login, after its last PROGRESS, with
  *     numbers that stay true: nothing is handed to TLS after it.
  *  C5 DEAD: socket closed, in no list but dead, no event, no timer. */
@@ -157,6 +158,8 @@ message_deadline(const struct conn *c)
 static uint64_t
 stuck_deadline(const struct conn *c)
 {
+    if (c->is_broken)
+        return c->ends_ms;
     return c->is_blocked && is_half_full(c) ? c->taken_ms + LIMIT_STUCK_WRITE_MS
                                             : UINT64_MAX;
 }
@@ -260,8 +263,9 @@ bool
 conn_is_over(struct conn *c)
 {
     size_t most = conn_max_unsent_bytes(c) / 2 + 1;
+    size_t grown = conn_unsent_bytes(c) - conn_charged_bytes(c);
     size_t waiting = c->backlog.output_bytes;
-    c->stream.coming_end = waiting < most ? most - waiting : 0;
+    c->stream.coming_end = waiting < most ? most - waiting + grown : 0;
     c->stream.unanswered_end = unanswered_end(c);
     return !stream_may_ask(&c->stream);
 }
@@ -382,6 +386,8 @@ leave_lists(struct conn *c)
         list_remove(&c->in_dirty);
     if (list_is_linked(&c->in_drained))
         list_remove(&c->in_drained);
+    if (list_is_linked(&c->in_copies))
+        list_remove(&c->in_copies);
     list_remove(&c->in_conns);
     map_remove(&w->by_number, &c->in_map);
     list_push_back(&w->dead, &c->in_conns);

@@ -6,7 +6,6 @@
 
 #include "net/conn.h"
 
-#define CONN_LONG_BYTES     (3 * OUTPUT_RECORD_BYTES) /* a body that may have to wait */
 #define CONN_NO_QUEUE_BYTES (1u << 20) /* unsent, while its queue is not known */
 #define CONN_NO_QUEUE_SECS  30         /* for a message, the same */
 
@@ -51,6 +50,13 @@ bool conn_has_place(struct conn *c);
 void conn_queue_up(struct conn *c);
 /* At the end of a turn: the first ones go on if there is room. */
 void conn_call_line(struct worker *w);
+
+/* --- conn_copy.c --- */
+
+/* Whether a long message may be converted for c now. If not, c stands in line. */
+bool conn_may_copy(struct conn *c);
+/* For share.copy_timer, until it gives NULL: who may now. has_time: this turn has. */
+struct conn *conn_next_copier(struct worker *w, bool has_time);
 
 /* --- conn_write.c --- */
 
@@ -125,11 +131,19 @@ conn_unsent_bytes(const struct conn *c)
     return output_unsent_bytes(&c->stream.out);
 }
 
+/* As the broker reckons them, which gives a client no more than its limit allows. */
+static inline size_t
+conn_charged_bytes(const struct conn *c)
+{
+    size_t unsent = conn_unsent_bytes(c);
+    return unsent > c->grown_bytes ? unsent - c->grown_bytes : 0;
+}
+
 /* With what waits to become output. */
 static inline size_t
 conn_untaken_bytes(const struct conn *c)
 {
-    return conn_unsent_bytes(c) + c->backlog.output_bytes;
+    return conn_charged_bytes(c) + c->backlog.output_bytes;
 }
 
 /* The socket has a whole record to take before it needs more. */

@@ -20,13 +20,15 @@
 
 #define FLUSH_AT_BYTES  (64u << 10) /* do not wait for the end of the turn */
 #define LINGER_MS       10000 /* for a client that goes on writing before it reads */
+#define BROKEN_MS       10000 /* to take what a client sent before it went */
 #define REPORT_FRACTION 8
 
 static void
 report_progress(struct conn *c, struct login *login)
 {
     uint64_t more = login->account.bytes_sent - login->reported_bytes;
-    if (more == 0 || more < conn_max_unsent_bytes(c) / REPORT_FRACTION)
+    if (more == 0 ||
+        (more < conn_max_unsent_bytes(c) / REPORT_FRACTION && !login->reports_all))
         return;
     struct signal *s = mem_try_calloc(1, sizeof(*s));
     if (s == NULL)
@@ -54,6 +56,22 @@ count_sent(struct conn *c)
         report_progress(c, last);
 }
 
+/* A client that sends and closes without reading makes our answers fail. What it sent is
+ * still taken, and reading finds the end behind it; unless it would have to wait for its
+ * output to be read. */
+static void
+fail(struct conn *c)
+{
+    if (c->state != CONN_OPEN || !conn_is_reading(c) ||
+        conn_untaken_bytes(c) > OUTPUT_RECORD_BYTES) {
+        conn_drop(c, "write failed");
+    } else if (!c->is_broken) {
+        c->is_broken = true;
+        c->ends_ms = worker_now_ms(c->worker) + BROKEN_MS;
+        conn_want_write(c, false);
+    }
+}
+
 /* Without TLS, or before it. */
 static size_t
 write_plain(struct conn *c, const uint8_t *data, size_t size)
@@ -66,7 +84,7 @@ write_plain(struct conn *c, const uint8_t *data, size_t size)
     if (errno == EAGAIN || errno == EINTR)
         conn_want_write(c, true);
     else
-        conn_drop(c, "write failed");
+        fail(c);
     return 0;
 }
 
@@ -88,7 +106,7 @@ write_record(struct conn *c, const uint8_t *data, size_t size)
         c->write_wants_read = true;
         break;
     default:
-        conn_drop(c, "write failed");
+        fail(c);
         break;
     }
     return 0;
@@ -114,6 +132,8 @@ write_out(struct conn *c)
     if (c->socket_written != before)
         c->stream.active_ms = worker_now_ms(c->worker);
     c->is_blocked = !is_taking;
+    if (is_taking)
+        c->grown_bytes = 0;
     count_sent(c);
     output_compact(&c->stream.out);
 }
@@ -193,7 +213,7 @@ conn_after_append(struct conn *c, uint64_t start)
         conn_flush(c);
     if (c->state >= CONN_FLUSH || c->stream.out.base + c->stream.out.at >= start)
         return; /* nothing before it is left: any one message may wait */
-    if (conn_unsent_bytes(c) <= conn_max_unsent_bytes(c))
+    if (conn_charged_bytes(c) <= conn_max_unsent_bytes(c))
         return;
     conn_drop_slow(c, "\"over max-write-queue-bytes, closing\"");
 }

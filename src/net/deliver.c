@@ -20,6 +20,7 @@
 
 #define FRESH_MOST_BYTES (4u << 20)
 #define TURN_MOST_BYTES  (8u << 20)
+#define COPIES_A_TURN    16
 #define MALLOC_BYTES     16 /* what an allocation takes beside what was asked for */
 
 static bool
@@ -49,6 +50,26 @@ reply(struct conn *c, struct request *r)
     conn_give(c, &r->parcel);
 }
 
+/* Of messages that the protocol will write in another form than they are kept in. */
+static size_t
+bytes_to_convert(const struct conn *c, const struct parcel *parcel)
+{
+    if (parcel->kind == PARCEL_CALL)
+        return call_received_bytes(CONTAINER_OF(parcel, const struct call, parcel));
+    if (parcel->kind != PARCEL_DELIVERY || c->door->protocol->keeps_deliveries)
+        return 0;
+    const struct delivery *d = CONTAINER_OF(parcel, const struct delivery, parcel);
+    return d->fields.type == BODY_AMQP ? d->fields.body_size : 0;
+}
+
+/* The answer to a call does not wait: its leases run. */
+static bool
+waits_for_copy(struct conn *c, const struct parcel *parcel)
+{
+    return parcel->kind == PARCEL_DELIVERY &&
+           bytes_to_convert(c, parcel) >= STREAM_LONG_BYTES && !conn_may_copy(c);
+}
+
 /* Takes it. */
 static void
 deliver(struct conn *c, struct parcel *parcel)
@@ -67,10 +88,13 @@ deliver(struct conn *c, struct parcel *parcel)
         parcel_free(parcel);
     } else {
         bool is_answer = parcel->kind == PARCEL_CALL;
+        size_t converted = bytes_to_convert(c, parcel);
         uint64_t start = output_end(&c->stream.out);
         conn_give(c, parcel);
-        if (is_answer) /* that is work, also when the socket takes none of it */
-            c->worker->share.answered_bytes += output_end(&c->stream.out) - start;
+        /* That is work, also when little comes of it, or the socket takes none. */
+        if (is_answer || converted > 0)
+            c->worker->share.converted_bytes +=
+                converted + output_end(&c->stream.out) - start;
         if (is_answer && c->is_stalled && conn_is_drained(c))
             conn_mark_ready(c);
     }
@@ -89,7 +113,7 @@ bool
 deliver_is_enough(const struct worker *w)
 {
     return w->counts.sent_bytes_total - w->share.sent_before >= TURN_MOST_BYTES ||
-           w->share.answered_bytes >= TURN_MOST_BYTES;
+           w->share.converted_bytes >= TURN_MOST_BYTES;
 }
 
 static bool
@@ -97,14 +121,14 @@ is_long(const struct parcel *parcel)
 {
     if (parcel->kind == PARCEL_CALL)
         return call_received_bytes(CONTAINER_OF(parcel, const struct call, parcel)) >=
-               CONN_LONG_BYTES;
+               STREAM_LONG_BYTES;
     return parcel->kind == PARCEL_DELIVERY &&
            CONTAINER_OF(parcel, const struct delivery, parcel)->fields.body_size >=
-               CONN_LONG_BYTES;
+               STREAM_LONG_BYTES;
 }
 
 static bool
-must_wait(const struct conn *c, const struct parcel *parcel)
+must_wait(struct conn *c, const struct parcel *parcel)
 {
     if (parcel->kind == PARCEL_PROBE || parcel->kind == PARCEL_CLOSE)
         return false; /* they are for those that take nothing */
@@ -112,7 +136,8 @@ must_wait(const struct conn *c, const struct parcel *parcel)
         return false;
     return c->backlog.parcels.first != NULL ||
            (conn_is_clogged(c) && has_body(parcel)) ||
-           (is_long(parcel) && deliver_is_enough(c->worker));
+           (is_long(parcel) &&
+            (deliver_is_enough(c->worker) || waits_for_copy(c, parcel)));
 }
 
 static size_t
@@ -149,11 +174,22 @@ take_off(struct conn *c)
     return parcel;
 }
 
+/* Any one message may be longer, if nothing waits behind it. */
+static bool
+is_too_much(const struct conn *c)
+{
+    return c->backlog.parcels.first != NULL &&
+           conn_untaken_bytes(c) > conn_max_unsent_bytes(c);
+}
+
 /* As much of it as the socket takes. */
 static void
 deliver_backlog(struct conn *c)
 {
     while (c->backlog.parcels.first != NULL && !conn_is_clogged(c)) {
+        if (!is_too_much(c) && waits_for_copy(c, CONTAINER_OF(c->backlog.parcels.first,
+                                                              struct parcel, mail)))
+            break;
         deliver(c, take_off(c)); /* one that ends the connection frees the rest */
     }
     if (c->stream.wants_room && !conn_is_clogged(c)) {
@@ -161,14 +197,6 @@ deliver_backlog(struct conn *c)
         conn_turn(c);
     }
     conn_weigh(c);
-}
-
-/* Any one message may be longer, if nothing waits behind it. */
-static bool
-is_too_much(const struct conn *c)
-{
-    return c->backlog.parcels.first != NULL &&
-           conn_untaken_bytes(c) > conn_max_unsent_bytes(c);
 }
 
 /* The core has answered: from here on the request counts as what it will be sent. */
@@ -199,6 +227,22 @@ put_off(struct conn *c, struct parcel *parcel)
         conn_drop_slow(c, "\"over max-write-queue-bytes, closing\"");
     else if (c->state != CONN_DEAD)
         conn_set_deadline(c); /* it may be half full now */
+}
+
+static void
+on_copy_timer(struct timer *timer)
+{
+    struct worker *w = CONTAINER_OF(timer, struct worker, share.copy_timer);
+    struct conn *c;
+    for (unsigned i = 0; (c = conn_next_copier(w, i < COPIES_A_TURN)) != NULL; i++)
+        deliver_backlog(c);
+}
+
+void
+deliver_init(struct worker *w)
+{
+    list_init(&w->share.copies);
+    w->share.copy_timer.cb = on_copy_timer;
 }
 
 void

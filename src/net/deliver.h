@@ -4,6 +4,7 @@
 
 #include "net/worker.h"
 
+void deliver_init(struct worker *w);
 /* Takes parcels linked by mail.next, in order. Those for connections that are gone, or
  * have said their last word, are freed. */
 void deliver_parcels(struct worker *w, struct mail *mail);

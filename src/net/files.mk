@@ -3,6 +3,7 @@ noinst_LIBRARIES += src/net/libnet.a
 src_net_libnet_a_SOURCES = \
 	src/net/admission.c src/net/admission.h \
 	src/net/conn.c src/net/conn.h \
+	src/net/conn_copy.c \
 	src/net/conn_line.c \
 	src/net/conn_read.c \
 	src/net/conn_sniff.c \

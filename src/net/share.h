@@ -24,6 +24,11 @@ struct share {
     /* Output that clients do not read (conn_weight.c). */
     uint64_t unread_bytes;
     uint64_t unread_most; /* more, and the largest go */
+    /* Connections that wait for room in it, for a copy (conn_copy.c). */
+    struct list copies;
+    struct conn *copier; /* whose turn it is, or NULL */
+    uint64_t copied_ms;  /* when there last was room */
+    struct timer copy_timer;
     /* Requests without an answer, and room for long ones that are not whole
      * (conn_line.c). */
     uint64_t unanswered_bytes;
@@ -31,8 +36,9 @@ struct share {
     struct list line;
     struct list long_messages; /* connections that have room for one */
     struct timer line_timer;
-    uint64_t sent_before;    /* this turn, on all sockets */
-    uint64_t answered_bytes; /* this turn: output that was made of calls */
+    uint64_t sent_before; /* this turn, on all sockets */
+    uint64_t received_before;
+    uint64_t converted_bytes; /* this turn: of calls, and of messages of other doors */
 };
 
 /* For more unanswered bytes. Half of the share is enough for any one message: where it

@@ -117,7 +117,8 @@ flush_backlogs(struct worker *w)
         has_more = !list_is_empty(&w->drained) && !deliver_is_enough(w);
     }
     w->share.sent_before = w->counts.sent_bytes_total;
-    w->share.answered_bytes = 0;
+    w->share.received_before = w->counts.received_bytes_total;
+    w->share.converted_bytes = 0;
 }
 
 static void
@@ -197,6 +198,7 @@ thread_start(struct worker *w, struct acceptor *acceptor)
 {
     route_init(w);
     conn_line_init(w);
+    deliver_init(w);
     drain_init(w);
     int result = event_assign(&w->bell_event, w->base, w->bell, EV_READ | EV_PERSIST,
                               on_bell, w);

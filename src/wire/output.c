@@ -111,24 +111,17 @@ output_take(struct output *o, size_t size)
     o->borrowed.at = o->borrowed.end = 0;
 }
 
-static void
-count(struct login *login, uint32_t charge_bytes)
-{
-    login->account.frames_sent++;
-    login->account.bytes_sent += charge_bytes;
-}
-
 struct login *
 output_count_next(struct output *o)
 {
     struct login *login = NULL;
     while (login == NULL && o->marks.count > 0) {
         const struct output_mark *m = &o->marks.items[o->marks.first];
-        if (m->end > o->base + o->at)
+        if (!output_is_sent(o, m->end))
             return NULL;
         login = m->login;
         if (login != NULL)
-            count(login, m->charge_bytes);
+            output_count(login, m->charge_bytes);
         o->marks.first = (o->marks.first + 1) & (o->marks.capacity - 1);
         o->marks.count--;
     }
@@ -143,7 +136,7 @@ output_forget_login(struct output *o, struct login *login)
             &o->marks.items[(o->marks.first + i) & (o->marks.capacity - 1)];
         if (m->login != login)
             continue;
-        count(login, m->charge_bytes);
+        output_count(login, m->charge_bytes);
         m->login = NULL;
     }
 }

@@ -22,6 +22,7 @@ struct login {
     struct signal account; /* first: the broker gets it when it has ended */
     struct list_node in_conn;
     uint64_t reported_bytes; /* of account.bytes_sent */
+    bool reports_all; /* the broker hears of all that is sent, not only of much */
 };
 
 /* A delivery that is not handed over whole. */
@@ -64,6 +65,21 @@ static inline size_t
 output_unsent_bytes(const struct output *o)
 {
     return o->data.size - o->at + (o->borrowed.end - o->borrowed.at);
+}
+
+/* All before that place. */
+static inline bool
+output_is_sent(const struct output *o, uint64_t place)
+{
+    return place <= o->base + o->at;
+}
+
+/* One more delivery counts as sent. */
+static inline void
+output_count(struct login *login, uint32_t charge_bytes)
+{
+    login->account.frames_sent++;
+    login->account.bytes_sent += charge_bytes;
 }
 
 /* --- For a protocol --- */

@@ -9,6 +9,7 @@
 
 #include <stdatomic.h>
 
+#define STREAM_LONG_BYTES    (3 * OUTPUT_RECORD_BYTES) /* a body that may have to wait */
 #define STREAM_REQUEST_BYTES 256 /* what a request occupies beside its own bytes */
 
 /* How a connection ends. What is in the output still goes out. */
@@ -45,6 +46,9 @@ struct stream_calls {
     /* The common name in the client's certificate, which was verified; empty: it has
      * shown none. Borrowed for the time of the protocol's call. */
     struct slice (*peer_name)(struct stream *s);
+    /* Whether there is room for a copy of a long message, beside kept_bytes. If not, the
+     * protocol sets wants_room, and turn() is called when there is. */
+    bool (*may_copy)(struct stream *s);
 };
 
 /* What all connections of a thread share in a turn. */

@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #define SUBSCRIBERS_MOST 8
@@ -10,6 +11,7 @@
 struct line {
     struct login *logins[SUBSCRIBERS_MOST];
     uint32_t count;
+    unsigned long blocks; /* that are still to be written */
 };
 
 static void
@@ -34,6 +36,7 @@ subscribe(struct stream *s, struct slice queue)
 static void
 on_line(struct stream *s, struct slice line)
 {
+    struct line *l = s->state;
     struct slice rest = slice_of(line.data + 4, line.size - 4);
     if (memcmp(line.data, "SUB ", 4) == 0) {
         subscribe(s, rest);
@@ -42,8 +45,10 @@ on_line(struct stream *s, struct slice line)
         r->publish.body = blob_copy(rest);
         s->is_busy = true;
         stream_ask(s, r, line.size, 3);
+    } else if (memcmp(line.data, "GET ", 4) == 0) {
+        l->blocks = strtoul((const char *)rest.data, NULL, 10);
+        s->due_ms = s->turn->now_ms;
     } else {
-        struct line *l = s->state;
         s->calls->log_out(s, l->logins[rest.data[0] - '0']);
     }
 }
@@ -90,7 +95,14 @@ give(struct stream *s, struct parcel *parcel)
 static void
 turn(struct stream *s)
 {
-    bytes_put_text(output_begin(&s->out), "ok\n");
+    struct line *l = s->state;
+    struct bytes *out = output_begin(&s->out);
+    if (l->blocks > 0) {
+        memset(bytes_extend(out, LINE_BLOCK_BYTES), '.', LINE_BLOCK_BYTES);
+        s->wants_room = --l->blocks > 0;
+    } else {
+        bytes_put_text(out, "ok\n");
+    }
     s->due_ms = UINT64_MAX;
 }
 
@@ -119,6 +131,7 @@ line_protocol(void)
 {
     static const struct protocol protocol = {
         .name = "line",
+        .tls_header = {(const uint8_t *)LINE_TLS, sizeof(LINE_TLS) - 1},
         .open = open_state,
         .close = close_state,
         .take = take,

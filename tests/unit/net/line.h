@@ -3,12 +3,18 @@
  *
  *   SUB queue   one more subscriber on this connection     ok N, or no N
  *   PUB text    answered before the next line is read      ok
+ *   GET N       N blocks of dots, as the socket takes them
  *   END N       subscriber N goes
- *               a message for subscriber N                 N text */
+ *               a message for subscriber N                 N text
+ *
+ * A client that begins with LINE_TLS goes on in TLS. */
 #ifndef TEST_NET_LINE_H
 #define TEST_NET_LINE_H
 
 #include "wire/protocol.h"
+
+#define LINE_TLS         "STARTTLS"
+#define LINE_BLOCK_BYTES 100000
 
 const struct protocol *line_protocol(void);
 

@@ -160,6 +160,65 @@ START_TEST(a_door_that_the_leader_does_not_have_stays_closed)
 }
 END_TEST
 
+static void
+subscribe_in_tls(void)
+{
+    say("START");
+    test_nap(); /* or it would come whole */
+    say("TLS");
+    expect(LINE_TLS);
+    client_tls(&client);
+    ck_assert(client_send(&client, "SUB demo\n", 9) && client_need(&client, 5));
+    ck_assert_mem_eq(client.in.data, "ok 0\n", 5);
+}
+
+START_TEST(a_header_asks_for_tls_also_through_a_follower)
+{
+    static struct rig follower;
+    subscribe_in_tls();
+    open_follower(&follower);
+    subscribe_in_tls();
+    rig_close(&follower);
+}
+END_TEST
+
+START_TEST(plain_text_behind_the_header_for_tls_is_never_taken)
+{
+    char answer[64];
+    say(LINE_TLS "SUB demo\n");
+    (void)client_read_plain(&client, answer, sizeof(answer));
+    ck_assert_uint_eq(rig_read(&rig, &rig.logins), 0);
+}
+END_TEST
+
+START_TEST(a_protocol_that_wants_room_writes_as_the_socket_takes)
+{
+    static char block[LINE_BLOCK_BYTES];
+    say("GET 200\n");
+    AWAIT(rig_counts(&rig).unread_bytes > 0);
+    for (int i = 0; i < 200; i++) {
+        ck_assert_uint_lt(rig_counts(&rig).unread_bytes, 5 * sizeof(block));
+        ck_assert_int_eq(recv(client.fd, block, sizeof(block), MSG_WAITALL),
+                         sizeof(block));
+    }
+}
+END_TEST
+
+/* The first answer is met with a reset, and the second cannot be written. */
+START_TEST(what_a_stalled_client_sent_before_it_closed_is_taken)
+{
+    say("SUB demo\n");
+    expect("ok 0\n");
+    rig_hold(&rig);
+    for (int i = 0; i < 20; i++)
+        say("PUB and forget\n");
+    client_free(&client);
+    rig_release(&rig);
+    rig_await_closed(&rig, 1);
+    ck_assert_uint_eq(rig_read(&rig, &rig.requests), 20);
+}
+END_TEST
+
 Suite *
 suite_line(void)
 {
@@ -174,6 +233,10 @@ suite_line(void)
     tcase_add_test(t, a_line_that_never_ends_ends_the_connection);
     tcase_add_test(t, a_followers_client_comes_to_the_same_door);
     tcase_add_test(t, a_door_that_the_leader_does_not_have_stays_closed);
+    tcase_add_test(t, a_header_asks_for_tls_also_through_a_follower);
+    tcase_add_test(t, plain_text_behind_the_header_for_tls_is_never_taken);
+    tcase_add_test(t, a_protocol_that_wants_room_writes_as_the_socket_takes);
+    tcase_add_test(t, what_a_stalled_client_sent_before_it_closed_is_taken);
     suite_add_tcase(s, t);
     return s;
 }

@@ -393,6 +393,61 @@ START_TEST(an_address_has_no_more_than_what_is_free)
 }
 END_TEST
 
+/* A message of AMQP: a text of so many NULs, each six bytes in JSON. */
+static void
+deliver_nuls(uint64_t conn, uint32_t count)
+{
+    struct bytes b = {0};
+    bytes_put(&b, "\0\x53\x77\xb1", 4);
+    bytes_put_u32be(&b, count);
+    memset(bytes_extend(&b, count), 0, count);
+    struct delivery *d = mem_alloc(sizeof(*d));
+    *d = (struct delivery){
+        .parcel = {.conn = conn, .kind = PARCEL_DELIVERY},
+        .body = blob_copy(slice_of(b.data, b.size)),
+        .fields = {.type = BODY_AMQP, .body_size = (uint32_t)b.size},
+        .charge_bytes = (uint32_t)b.size,
+    };
+    bytes_fini(&b);
+    pthread_mutex_lock(&rig.lock);
+    net_send(rig.net, &d->parcel);
+    net_flush(rig.net);
+    pthread_mutex_unlock(&rig.lock);
+}
+
+START_TEST(what_a_conversion_adds_is_not_held_against_the_reader)
+{
+    struct client c;
+    rig_open(&rig, &(struct rig_options){.queue.max_write_queue_bytes = MIB});
+    uint64_t conn = subscribe(&c, "");
+    deliver_nuls(conn, 400000);
+    deliver_nuls(conn, 400000);
+    for (int i = 0; i < 2; i++)
+        ck_assert_uint_gt(client_read(&c).payload.size, 6 * 400000);
+    client_free(&c);
+    close_all();
+}
+END_TEST
+
+START_TEST(conversions_wait_for_room_and_who_does_not_read_gives_way)
+{
+    enum { COUNT = 16 };
+    int deaf = _i == 0 ? 0 : 7; /* these alone fill two thirds */
+    static struct client clients[COUNT];
+    uint64_t conns[COUNT];
+    open_with((struct net_memory){.unread_bytes = 12 * MIB});
+    for (int i = 0; i < COUNT; i++)
+        conns[i] = subscribe(&clients[i], "");
+    for (int i = 0; i < COUNT; i++)
+        deliver_nuls(conns[i], 200000);
+    for (int i = deaf; i < COUNT; i++)
+        ck_assert_uint_gt(client_read(&clients[i]).payload.size, 6 * 200000);
+    for (int i = 0; i < COUNT; i++)
+        client_free(&clients[i]);
+    close_all();
+}
+END_TEST
+
 Suite *
 suite_unread(void)
 {
@@ -415,6 +470,9 @@ suite_unread(void)
     tcase_add_test(t, a_stranger_may_not_hold_much);
     tcase_add_test(t, a_login_that_brings_too_much_hears_so);
     tcase_add_test(t, an_address_has_no_more_than_what_is_free);
+    tcase_add_test(t, what_a_conversion_adds_is_not_held_against_the_reader);
+    tcase_add_loop_test(t, conversions_wait_for_room_and_who_does_not_read_gives_way, 0,
+                        2);
     suite_add_tcase(s, t);
     return s;
 }

@@ -42,10 +42,17 @@ peer_name(struct stream *s)
     return sockets_of(s)->peer_name;
 }
 
+static bool
+may_copy(struct stream *s)
+{
+    return !sockets_of(s)->is_full;
+}
+
 void
 sockets_open(struct sockets *s, const struct protocol *protocol, const void *options)
 {
-    static const struct stream_calls calls = {find_queue, log_in, log_out, peer_name};
+    static const struct stream_calls calls = {find_queue, log_in, log_out, peer_name,
+                                              may_copy};
     memset(s, 0, sizeof(*s));
     s->protocol = protocol;
     s->turn.now_ms = 1000;

@@ -14,6 +14,7 @@ struct sockets {
     _Atomic uint32_t max_message_bytes;
     struct login login; /* of all its clients */
     uint32_t logins;
+    bool is_full;           /* no room for copies */
     struct slice peer_name; /* in the client's certificate */
 };
 
