@@ -66,7 +66,7 @@
 #define LIMIT_AMQP_FIRST_FRAME_BYTES 8192 /* until it is open */
 #define LIMIT_AMQP_FRAME_BYTES       65536
 #define LIMIT_AMQP_MESSAGE_BYTES     (1u << 20) /* the most that max-message-bytes can be */
-#define LIMIT_AMQP_PARTS_BYTES       (8u << 20) /* of all unfinished messages */
+#define LIMIT_AMQP_PARTS_BYTES       (32u << 20) /* of all unfinished messages */
 #define LIMIT_AMQP_SESSIONS          1024
 #define LIMIT_AMQP_LINKS             4096
 #define LIMIT_AMQP_CREDIT                                                              \

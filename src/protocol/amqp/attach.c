@@ -197,6 +197,7 @@ ask_broker(struct amqp *a, struct amqp_link *link, struct slice performative)
     memcpy(fields->name, link->queue, fields->name_size);
     fields->may_create = a->tools->options.may_create;
     fields->is_taking = link->is_presettled;
+    link->login->reports_all = link->is_presettled; /* until then it fills its queue */
     link->attach = blob_copy(performative);
     a->weight_bytes += performative.size;
 }

@@ -27,14 +27,19 @@ count_as_sent(struct amqp *a, struct amqp_link *link, const struct delivery *d)
         a->stream->ending = ENDING_NO_MEMORY;
     else
         output_end_delivery(&a->stream->out, link->login, d->charge_bytes);
+    link->sent_end = output_end(&a->stream->out);
 }
 
-/* One that waits is not sent after all. */
+/* One that waits is not sent after all. Where the output has a mark of the link, that one
+ * will tell the broker: a client that reads nothing is not to heap them up. */
 static void
 pass_over(struct amqp *a, struct amqp_link *link, struct delivery *d)
 {
-    amqp_link_unqueue(a, link, d);
-    count_as_sent(a, link, d);
+    amqp_link_unqueue(link, d);
+    if (output_is_sent(&a->stream->out, link->sent_end))
+        count_as_sent(a, link, d);
+    else
+        output_count(link->login, d->charge_bytes);
     parcel_free(&d->parcel);
     amqp_mark_due(a, link->session);
 }
@@ -106,8 +111,6 @@ void
 amqp_deliver(struct amqp *a, struct amqp_link *link, struct delivery *d)
 {
     list_push_back(&link->waiting, &d->parcel.in_queue);
-    if (link->is_presettled)
-        a->weight_bytes += d->charge_bytes;
     update(a, link);
 }
 
@@ -118,23 +121,11 @@ amqp_drained(struct amqp *a, struct amqp_link *link, uint64_t drain)
     update(a, link);
 }
 
-/* The body that is being sent is in memory for this connection alone. */
-static void
-weigh_sending(struct amqp *a, struct amqp_sending *sending)
-{
-    a->weight_bytes += sending->delivery->body->size - sending->weight_bytes;
-    sending->weight_bytes = sending->delivery->body->size;
-}
-
 /* So a link never keeps more than the broker lets it hold. */
 void
 amqp_withdraw(struct amqp *a, struct amqp_link *link, const struct uuid *message)
 {
-    struct amqp_sending *sending = &link->session->sending;
-    bool is_sending =
-        sending->link == link && uuid_compare(&sending->delivery->id, message) == 0;
-    if (is_sending)
-        weigh_sending(a, sending);
+    amqp_weigh_sending(a, link, message);
     LIST_FOREACH (node, &link->unsettled) {
         struct amqp_unsettled *u = CONTAINER_OF(node, struct amqp_unsettled, in_link);
         if (uuid_compare(&u->message, message) != 0)
@@ -226,14 +217,26 @@ begin_delivery(struct amqp *a, struct amqp_link *link)
                 "The next message is longer than the receiver's max-message-size."));
         return;
     }
-    amqp_link_unqueue(a, link, d);
+    amqp_link_unqueue(link, d);
     session->sending = (struct amqp_sending){link, d, rest, 0};
-    if (is_foreign || link->is_presettled)
-        weigh_sending(a, &session->sending);
+    if (is_foreign)
+        amqp_weigh_sending(a, link, &d->id);
     session->next_delivery++;
     link->delivery_count++;
     link->credit--;
     say_transfer(a, session, &header);
+}
+
+/* For the next delivery of a session that has a consumer ready. */
+static bool
+has_memory(struct amqp *a, const struct amqp_session *session)
+{
+    const struct delivery *d = first_waiting(
+        CONTAINER_OF(list_first(&session->ready), struct amqp_link, in_ready));
+    if (d->fields.type == BODY_AMQP || d->body->size < STREAM_LONG_BYTES)
+        return true;
+    amqp_weigh(a);
+    return a->stream->calls->may_copy(a->stream);
 }
 
 bool
@@ -241,10 +244,12 @@ amqp_send(struct amqp *a, struct amqp_session *session)
 {
     while (session->remote_window > 0 && a->stream->ending == ENDING_NONE &&
            (session->sending.link != NULL || !list_is_empty(&session->ready))) {
-        if (output_unsent_bytes(&a->stream->out) >= LIMIT_AMQP_UNSENT_BYTES)
+        if (amqp_is_output_full(a))
             return false;
         if (session->sending.link != NULL)
             say_transfer(a, session, NULL);
+        else if (!has_memory(a, session))
+            return false;
         else
             begin_delivery(a, CONTAINER_OF(list_pop_front(&session->ready),
                                            struct amqp_link, in_ready));

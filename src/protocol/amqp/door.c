@@ -16,7 +16,7 @@
 #define HEADER_SASL "AMQP\3\1\0\0"
 #define EMPTY_FRAME "\0\0\0\10\2\0\0\0"
 
-#define FREE_WEIGHT_BYTES 8192 /* a few sessions and links weigh nothing */
+#define PAUSES_IN_A_ROW 8
 
 static void
 say_head(struct stream *s, const char *head)
@@ -57,14 +57,6 @@ set_due(struct amqp *a)
 }
 
 static void
-set_weight(struct amqp *a)
-{
-    size_t reserved = a->partial == NULL ? 0 : a->partial->parts.size;
-    size_t weight = a->weight_bytes + a->parts_bytes - reserved;
-    a->stream->kept_bytes = weight > FREE_WEIGHT_BYTES ? weight : 0;
-}
-
-static void
 keep_alive(struct amqp *a)
 {
     struct stream *s = a->stream;
@@ -82,23 +74,31 @@ keep_alive(struct amqp *a)
     }
 }
 
-/* Sessions take turns at the room in the output. While a detach waits nothing is sent:
- * it would count as a delivery that nobody has looked at. */
+/* While a detach waits nothing is sent: it would count as a delivery that nobody has
+ * looked at. But where links come and go all the time, one always waits. */
+static bool
+is_paused(const struct amqp *a)
+{
+    return a->is_leaving && a->leavings <= PAUSES_IN_A_ROW;
+}
+
+/* Sessions take turns at the room in the output. */
 static void
 send_due(struct amqp *a)
 {
-    struct list_node *node;
-    LIST_FOREACH (due, &a->due)
-        amqp_say_settled(a, CONTAINER_OF(due, struct amqp_session, in_due));
-    a->stream->wants_room = false;
-    while (!a->is_leaving && !a->stream->wants_room &&
-           (node = list_first(&a->due)) != NULL) {
-        a->stream->wants_room =
-            !amqp_send(a, CONTAINER_OF(node, struct amqp_session, in_due));
+    size_t count = 0;
+    LIST_FOREACH (node, &a->due) {
+        amqp_say_settled(a, CONTAINER_OF(node, struct amqp_session, in_due));
+        count++;
+    }
+    for (; count > 0 && !is_paused(a) && !amqp_is_output_full(a); count--) {
+        struct list_node *node = list_first(&a->due);
+        bool is_done = amqp_send(a, CONTAINER_OF(node, struct amqp_session, in_due));
         list_remove(node);
-        if (a->stream->wants_room)
+        if (!is_done)
             list_push_back(&a->due, node);
     }
+    a->stream->wants_room = !is_paused(a) && !list_is_empty(&a->due);
     a->is_due = false;
 }
 
@@ -109,7 +109,7 @@ turn(struct stream *s)
     amqp_check_login(a);
     send_due(a);
     keep_alive(a);
-    set_weight(a);
+    amqp_weigh(a);
     set_due(a);
 }
 
@@ -176,7 +176,7 @@ on_frame(struct amqp *a, const uint8_t *frame)
     else
         amqp_on_performative(a, (uint16_t)(frame[6] << 8 | frame[7]), &performative,
                              body);
-    return true;
+    return a->settling_end == 0;
 }
 
 /* Takes a header or a frame, and gives its size; 0: not now. */
@@ -227,8 +227,9 @@ take(struct stream *s, uint8_t *data, size_t size)
     while (stream_may_ask(s) &&
            (used = take_one(a, slice_of(data + at, size - at))) > 0)
         at += used;
+    a->leavings = a->is_leaving ? a->leavings + 1 : 0;
     note_partial(a, slice_of(data + at, size - at), at > 0);
-    set_weight(a);
+    amqp_weigh(a);
     set_due(a);
     return at;
 }
@@ -247,6 +248,8 @@ on_reply(struct amqp *a, struct amqp_link *link, const struct request *r)
         amqp_attach_answered(a, link, &r->reply);
     if (amqp_link_has_failed(link))
         amqp_link_fail(a, link, link->error); /* this may have been the last */
+    if (r->parcel.kind == PARCEL_LOGIN || amqp_link_has_failed(link))
+        amqp_weigh(a);
     if (a->stream->unanswered_requests == 0)
         a->stream->is_busy = false;
 }
@@ -264,6 +267,7 @@ on_news(struct amqp *a, struct amqp_link *link, const struct parcel *parcel)
             a, link,
             AMQP_BECAUSE("link:detach-forced",
                          "The queue was deleted, or an operator has ended this link."));
+    amqp_weigh(a);
 }
 
 /* A probe is for no link, and AMQP has no question that all clients answer. */

@@ -88,6 +88,8 @@ struct amqp_link {
     struct list unsettled;
     struct list_node in_ready; /* linked: one waits, and there is credit */
     uint64_t handled;          /* deliveries of the broker that wait no more */
+    uint64_t
+        sent_end; /* the place in the output where the last of them counts as sent */
     struct credit_fields told; /* to the broker, last */
     bool is_draining;
     bool is_drained; /* the broker has no more for this drain */
@@ -147,16 +149,20 @@ struct amqp {
     uint64_t spoken; /* the end of the output then */
     struct tree sessions;
     struct tree links;
-    struct list due; /* sessions that may have something to send */
-    bool is_due;     /* at the end of this turn */
-    bool is_leaving; /* a detach, end or close waits to be taken */
+    struct list due;   /* sessions that may have something to send */
+    bool is_due;       /* at the end of this turn */
+    bool is_leaving;   /* a detach, end or close waits to be taken */
+    uint32_t leavings; /* so many of these have waited, one behind the other */
+    /* Not 0: a disposition is not done, and comes again. Its session's next_delivery when
+     * it first came. */
+    uint64_t settling_end;
+    uint32_t logins; /* links that have one */
     uint32_t last_client;
     uint64_t last_drain;
     /* The producer for whose unfinished message the sockets keep room, or NULL. */
     struct amqp_link *partial;
-    size_t parts_bytes; /* of all unfinished messages */
-    /* Memory that no limit of the broker covers: stream.kept_bytes. */
-    size_t weight_bytes;
+    size_t parts_bytes;  /* of all unfinished messages */
+    size_t weight_bytes; /* of sessions, links and what they keep: amqp_weigh() */
 };
 
 /* What the connections of a thread share. */
@@ -214,8 +220,14 @@ void amqp_deliver(struct amqp *a, struct amqp_link *link, struct delivery *d);
 void amqp_drained(struct amqp *a, struct amqp_link *link, uint64_t drain);
 /* A message that it was given has expired, or an administrator took it. */
 void amqp_withdraw(struct amqp *a, struct amqp_link *link, const struct uuid *message);
-/* Writes what its window allows. False: the output is full, and there is more. */
+/* Writes what its window allows. False: there is more, and no room for it. */
 bool amqp_send(struct amqp *a, struct amqp_session *session);
+
+static inline bool
+amqp_is_output_full(const struct amqp *a)
+{
+    return output_unsent_bytes(&a->stream->out) >= LIMIT_AMQP_UNSENT_BYTES;
+}
 
 /* --- outcome.c --- */
 
@@ -250,8 +262,15 @@ void amqp_link_free(struct amqp *a, struct amqp_link *link);
 void amqp_link_forget_attach(struct amqp *a, struct amqp_link *link);
 void amqp_link_forget_parts(struct amqp *a, struct amqp_link *link);
 /* Takes the delivery out of those that wait; it is the caller's. */
-void amqp_link_unqueue(struct amqp *a, struct amqp_link *link, struct delivery *d);
+void amqp_link_unqueue(struct amqp_link *link, struct delivery *d);
 void amqp_unsettled_free(struct amqp_unsettled *u);
+/* Tells the sockets of the memory that no limit of the broker covers. */
+void amqp_weigh(struct amqp *a);
+/* If that message is being sent on the link, its body is in memory for this connection
+ * alone from now on. */
+void amqp_weigh_sending(struct amqp *a,
+                        const struct amqp_link *link,
+                        const struct uuid *message);
 void amqp_sending_fini(struct amqp *a, struct amqp_sending *sending);
 
 static inline bool

@@ -6,7 +6,8 @@
 
 #include "base/mem.h"
 
-#define ANSWER_BYTES 48 /* about a disposition */
+#define ANSWER_BYTES      48   /* about a disposition */
+#define FREE_WEIGHT_BYTES 8192 /* a few sessions and links weigh nothing */
 
 /* --- Finding by number --- */
 
@@ -96,6 +97,7 @@ amqp_link_ask(struct amqp *a,
         s->ending = ENDING_NO_MEMORY;
         return NULL;
     }
+    a->logins += kind == PARCEL_LOGIN;
     link->asked++;
     return r;
 }
@@ -122,12 +124,10 @@ amqp_link_forget_parts(struct amqp *a, struct amqp_link *link)
 }
 
 void
-amqp_link_unqueue(struct amqp *a, struct amqp_link *link, struct delivery *d)
+amqp_link_unqueue(struct amqp_link *link, struct delivery *d)
 {
     list_remove(&d->parcel.in_queue);
     link->handled++;
-    if (link->is_presettled)
-        a->weight_bytes -= d->charge_bytes;
 }
 
 void
@@ -136,6 +136,31 @@ amqp_unsettled_free(struct amqp_unsettled *u)
     tree_remove(&u->link->session->unsettled, &u->in_session.node);
     list_remove(&u->in_link);
     mem_free(u);
+}
+
+/* The broker's limit of links has room for a session with each. Were they weighed, an
+ * idle connection with many would be dropped for what others do not read. */
+void
+amqp_weigh(struct amqp *a)
+{
+    size_t sessions = a->logins < a->sessions.count ? a->logins : a->sessions.count;
+    size_t covered =
+        a->logins * sizeof(struct amqp_link) + sessions * sizeof(struct amqp_session);
+    size_t reserved = a->partial == NULL ? 0 : a->partial->parts.size;
+    size_t weight = a->weight_bytes - covered + a->parts_bytes - reserved;
+    a->stream->kept_bytes = weight > FREE_WEIGHT_BYTES ? weight : 0;
+}
+
+void
+amqp_weigh_sending(struct amqp *a,
+                   const struct amqp_link *link,
+                   const struct uuid *message)
+{
+    struct amqp_sending *sending = &link->session->sending;
+    if (sending->link != link || uuid_compare(&sending->delivery->id, message) != 0)
+        return;
+    a->weight_bytes += sending->delivery->body->size - sending->weight_bytes;
+    sending->weight_bytes = sending->delivery->body->size;
 }
 
 void
@@ -157,7 +182,7 @@ stop(struct amqp *a, struct amqp_link *link)
         list_remove(&link->in_ready);
     LIST_FOREACH_SAFE (node, &link->waiting) {
         struct delivery *d = CONTAINER_OF(node, struct delivery, parcel.in_queue);
-        amqp_link_unqueue(a, link, d);
+        amqp_link_unqueue(link, d);
         parcel_free(&d->parcel);
     }
     LIST_FOREACH_SAFE (node, &link->unsettled)
@@ -170,6 +195,7 @@ leave_broker(struct amqp *a, struct amqp_link *link)
 {
     if (link->login != NULL && a->stream->ending == ENDING_NONE)
         a->stream->calls->log_out(a->stream, link->login);
+    a->logins -= link->login != NULL;
     link->login = NULL;
 }
 

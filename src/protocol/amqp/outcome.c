@@ -34,7 +34,8 @@ outcome_of(const struct amqp_value *state)
     return state->descriptor == AMQP_REJECTED ? OUTCOME_REJECT : OUTCOME_RELEASE;
 }
 
-/* All that are unsettled from first to last, as numbers of the session's index. */
+/* All that are unsettled from first to last, as numbers of the session's index. They may be
+ * millions: it stops where the client has to wait, and the frame comes again. */
 static void
 settle_range(struct amqp *a,
              const struct amqp_session *session,
@@ -46,9 +47,15 @@ settle_range(struct amqp *a,
     struct blob *reason = outcome == OUTCOME_REJECT ? reason_of(state) : NULL;
     bool is_known =
         state->descriptor >= AMQP_ACCEPTED && state->descriptor <= AMQP_MODIFIED;
+    uint64_t end = a->settling_end != 0 ? a->settling_end : session->next_delivery;
     struct amqp_entry *entry;
+    a->settling_end = 0;
     while ((entry = amqp_index_from(&session->unsettled, range[0])) != NULL &&
-           entry->number <= range[1]) {
+           entry->number <= range[1] && entry->number < end) {
+        if (a->stream->unanswered_requests >= LIMIT_UNANSWERED_REQUESTS) {
+            a->settling_end = end;
+            break;
+        }
         struct amqp_unsettled *u =
             CONTAINER_OF(entry, struct amqp_unsettled, in_session);
         struct awaited awaited = {(uint32_t)entry->number,
@@ -63,6 +70,7 @@ settle_range(struct amqp *a,
             .outcome = outcome,
             .reason = reason == NULL ? NULL : blob_get(reason),
         };
+        amqp_weigh_sending(a, u->link, &u->message);
         amqp_unsettled_free(u);
     }
     blob_put(reason);

@@ -5,6 +5,8 @@
 #include "queue/trail.h"
 #include "tests/unit/amqp/notation.h"
 
+#include <string.h>
+
 /* Of the link with handle 0: its count as the client knows it, and more credit. */
 #define CREDIT(count, more) "FLOW(0 100000 0 0 0 " #count " " #more ")"
 #define DRAIN(count, more)  "FLOW(0 100000 0 0 0 " #count " " #more " _ yes)"
@@ -236,6 +238,85 @@ START_TEST(a_message_too_long_for_one_receiver_stays_for_another)
 }
 END_TEST
 
+START_TEST(a_message_that_is_accepted_before_its_last_frame_is_weighed)
+{
+    publish("DATA*200000*", 0);
+    say("FLOW(0 1 0 0 0 0 1)");
+    hear();
+    ck_assert_uint_eq(rig.sockets.stream.kept_bytes, 0);
+    say("DISPOSITION(yes 0 0 yes)");
+    ck_assert_uint_ge(rig.sockets.stream.kept_bytes, 200000);
+}
+END_TEST
+
+START_TEST(links_that_the_broker_counts_are_not_weighed)
+{
+    for (unsigned handle = 1; handle < 100; handle++)
+        say("ATTACH('r' %u yes _ _ SOURCE('queues/demo'))", handle);
+    hear();
+    ck_assert_uint_eq(rig.sockets.stream.kept_bytes, 0);
+    for (unsigned handle = 100; handle < 300; handle++)
+        say("ATTACH('r' %u yes _ _ SOURCE('nowhere'))", handle);
+    ck_assert_uint_gt(rig.sockets.stream.kept_bytes, 0);
+}
+END_TEST
+
+START_TEST(a_huge_range_is_settled_in_steps_and_spares_what_is_sent_meanwhile)
+{
+    enum { LINKS = 5, LATER = 10 };
+    for (int i = 0; i < LINKS * LIMIT_CAPACITY + LATER; i++)
+        publish("VALUE'a'", 0);
+    for (unsigned h = 1; h <= LINKS; h++)
+        say("ATTACH('r' %u yes _ _ SOURCE('queues/demo')); FLOW(0 9999 0 0 %u 0 9999)",
+            h, h);
+    hear();
+    say("DISPOSITION(yes 0 4294967295 yes)");
+    ck_assert_uint_eq(rig.sockets.stream.unanswered_requests,
+                      LIMIT_UNANSWERED_REQUESTS);
+    hear();
+    ck_assert_uint_eq(demo()->counts.messages, LATER);
+}
+END_TEST
+
+/* As when threads share a connection, and each makes a link for one message. */
+START_TEST(links_that_come_and_go_do_not_starve_one_that_stays)
+{
+    publish("VALUE'a'", 0);
+    say(CREDIT(0, 1));
+    for (int i = 0; i < 20; i++)
+        say("ATTACH('brief' 1 yes _ _ SOURCE('queues/demo')); DETACH(1 yes)");
+    const char *transfer = strstr(hear(), "TRANSFER");
+    ck_assert(transfer != NULL && strstr(transfer, "DETACH") != NULL);
+}
+END_TEST
+
+START_TEST(credit_that_comes_and_goes_unread_leaves_nothing_behind)
+{
+    publish("VALUE'a'", 0);
+    rig.is_deaf = true;
+    say("FLOW(0 0 0 0 _ _ _ _ _ yes)");
+    for (int i = 0; i < 100; i++) {
+        say(CREDIT(0, 1) ";" CREDIT(0, 0));
+        hear();
+    }
+    ck_assert_uint_le(rig.sockets.stream.out.marks.count, 1);
+}
+END_TEST
+
+START_TEST(a_long_message_of_another_door_waits_for_room)
+{
+    static uint8_t text[STREAM_LONG_BYTES];
+    memset(text, 'x', sizeof text);
+    rig_publish(&rig, message_fields_default(),
+                &(struct publish_parts){.body = slice_of(text, sizeof text)});
+    rig.sockets.is_full = true;
+    say(CREDIT(0, 1));
+    EXPECT("");
+    rig.sockets.is_full = false;
+    EXPECT("TRANSFER(*");
+}
+END_TEST
+
 Suite *
 suite_consumer(void)
 {
@@ -259,6 +340,13 @@ suite_consumer(void)
     tcase_add_test(tc, who_settles_nothing_is_given_no_more_than_a_session_holds);
     tcase_add_test(tc, what_expires_is_settled_or_not_sent_and_costs_no_credit);
     tcase_add_test(tc, a_message_too_long_for_one_receiver_stays_for_another);
+    tcase_add_test(tc, a_message_that_is_accepted_before_its_last_frame_is_weighed);
+    tcase_add_test(tc, links_that_the_broker_counts_are_not_weighed);
+    tcase_add_test(tc,
+                   a_huge_range_is_settled_in_steps_and_spares_what_is_sent_meanwhile);
+    tcase_add_test(tc, links_that_come_and_go_do_not_starve_one_that_stays);
+    tcase_add_test(tc, credit_that_comes_and_goes_unread_leaves_nothing_behind);
+    tcase_add_test(tc, a_long_message_of_another_door_waits_for_room);
     suite_add_tcase(suite, tc);
     return suite;
 }

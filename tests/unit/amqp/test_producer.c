@@ -109,13 +109,13 @@ START_TEST(unfinished_messages_are_bounded_and_the_sockets_know_of_them)
 {
     begin_long(0, 17);
     EXPECT("DISPOSITION(*); DETACH(0 yes amqp:link:message-size-exceeded)");
-    for (unsigned handle = 1; handle <= 9; handle++) {
+    for (unsigned handle = 1; handle <= 33; handle++) {
         attach(handle);
         begin_long(handle, 16);
     }
-    EXPECT("DISPOSITION(*); DETACH(9 yes amqp:resource-limit-exceeded)");
+    EXPECT("DISPOSITION(*); DETACH(33 yes amqp:resource-limit-exceeded)");
     const struct stream *s = &rig.sockets.stream;
-    ck_assert_uint_ge(s->partial.held_bytes + s->kept_bytes, 8 * 16 * 65000);
+    ck_assert_uint_ge(s->partial.held_bytes + s->kept_bytes, 32 * 16 * 65000);
 }
 END_TEST
 
