@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { existsSync, openSync, readFileSync, readdirSync, readSync, statSync, writeSync, closeSync } from "node:fs";
 import net from "node:net";
 import { join } from "node:path";
@@ -53,6 +54,12 @@ test("a node's memory has no password, neither of those it made nor of those it 
   const client = await Client.open(cluster.info.nodes[0].url, cluster.ca);
   client.send(wrong);
   await client.closed;
+  const plain = `\0id\0${wrong.password}`; // and by SASL, at the door of AMQP
+  const sized = (text) => String.fromCharCode(text.length) + text;
+  const init = `\x02\x01\0\0\0SA\xc0${sized(`\x02\xa3${sized("PLAIN")}\xa0${sized(plain)}`)}`;
+  const socket = net.connect(port("amqp-login-listen"), "127.0.0.1").resume();
+  socket.write(`AMQP\x03\x01\0\0\0\0\0${String.fromCharCode(4 + init.length)}${init}`, "latin1");
+  await once(socket, "close");
   assert.equal(countInMemory(pid, passwords), 0);
   assert.ok(countInMemory(pid, [cluster.login("publisher").username]) > 0); // it can find what is there
 });

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { sleep, until } from "../../e2e/lib.mjs";
 import { elements, httpRequest, outcome, smqRequest, sqsRequest } from "../../e2e/pull.mjs";
 
-const MIB = 1 << 20;
-const ATTACK_MS = 4000;
+export const MIB = 1 << 20;
+export const ATTACK_MS = 4000;
 const MESSAGES = "/queues/target/messages";
 
 const repeated = (bytes, count) => Buffer.concat(Array(count).fill(bytes));
@@ -13,13 +13,13 @@ const longMessage = (t, character = "x") => t.sqs("SendMessage", { MessageBody: 
 const peek = (t) => smqRequest(t.key, "GET", `${MESSAGES}?peekonly=true&numOfMessages=16`);
 
 /** Each connection asks again as soon as it is answered. */
-async function hammer(connections, request) {
+export async function hammer(connections, request) {
   const end = Date.now() + ATTACK_MS;
   await Promise.all(connections.map(async (c) => { while (Date.now() < end && (await c.ask(request)).status !== 0); }));
 }
 
 /** Each connection sends the bytes, and reads nothing. */
-async function dump(connections, bytes, ms = ATTACK_MS) {
+export async function dump(connections, bytes, ms = ATTACK_MS) {
   for (const c of connections) c.socket.pause().write(bytes);
   await sleep(ms);
 }

@@ -1,4 +1,4 @@
-// Runs the cases of attacks.mjs, each against a cluster of its own, and judges what is promised in all of them: every
+// Runs the cases of attacks*.mjs, each against a cluster of its own, and judges what is promised in all of them: every
 // node lives on, none grows by more than GROWTH_MIB or fills its log, and a well-behaved client is served meanwhile.
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -7,7 +7,11 @@ import { Worker, isMainThread, parentPort, workerData } from "node:worker_thread
 import { Cluster, sleep } from "../../e2e/lib.mjs";
 import { HttpConnection, outcome, sqsRequest } from "../../e2e/pull.mjs";
 import { watchGrowth } from "../../e2e/usage.mjs";
-import { attacks } from "./attacks.mjs";
+import { attacks as pullAttacks } from "./attacks.mjs";
+import { amqpAttacks } from "./attacks_amqp.mjs";
+import { Peer } from "./frames.mjs";
+
+const attacks = { ...pullAttacks, ...amqpAttacks };
 
 const GROWTH_MIB = 256;
 const LOG_KIB = 64;
@@ -60,6 +64,14 @@ class Trial {
     for (let i = first; i < first + count; i++) this.connections.push(await HttpConnection.open(urls[i % urls.length], { localAddress: ATTACKER }));
     const opened = this.connections.slice(first);
     if (isKnown) await Promise.all(opened.map((c) => c.ask(this.sqs("GetQueueAttributes"))));
+    return opened;
+  }
+
+  /** The same at the AMQP door that wants no login; nothing is sent yet. */
+  async openAmqp(count) {
+    const opened = [];
+    for (let i = 0; i < count; i++) opened.push(await Peer.open((i % 2 ? this.followers[0] : this.leader).amqp, ATTACKER));
+    this.connections.push(...opened);
     return opened;
   }
 }
