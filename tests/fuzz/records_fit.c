@@ -322,6 +322,20 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     return true;
 }
 
+/* Below it no leader writes the record, and no image has what it makes. */
+static uint32_t
+level_of(const struct record *record)
+{
+    if (record->type == RECORD_PUBLISH) {
+        uint32_t level = message_fields_level(&record->publish.fields);
+        bool has_dedup = record->publish.dedup.size > 0;
+        return has_dedup && level < HF_LEVEL_PULL ? HF_LEVEL_PULL : level;
+    }
+    if (record->type == RECORD_LINK_OPEN || record->type == RECORD_REASON)
+        return HF_LEVEL_LINKS;
+    return record->type == RECORD_LEASE ? HF_LEVEL_PULL : HF_LEVEL_FIRST;
+}
+
 bool
 fit_record(struct fit *fit, struct record *record)
 {
@@ -341,7 +355,7 @@ fit_record(struct fit *fit, struct record *record)
     if (record->type == RECORD_LOGIN_SET && fit->state->level < HF_LEVEL_KEPT_LOGINS)
         record->login.keep_until_ms = 0;
     const struct queue *q = pick_queue(fit->state, record->queue);
-    if (q == NULL)
+    if (q == NULL || fit->state->level < level_of(record))
         return false;
     record->queue = q->number;
     return fit_in_queue(fit, q, record);
