@@ -2,8 +2,8 @@
  *
  * In `ordered` the messages of a key are all that live, by their order, in one lane: its
  * first one says whether it may be served. In the other modes they are those that wait,
- * in a lane for each priority. A key's lanes leave the line before anything changes that
- * their places there depend on. */
+ * in a lane for each priority. A lane has a copy of what its place in the line depends on:
+ * a search there touches no messages, and a lane moves only when its place is another. */
 #include "queue/keys.h"
 
 #include "base/mem.h"
@@ -14,15 +14,22 @@
 struct keys {
     enum key_mode mode;
     struct map by_name;
-    struct tree line; /* lanes by rank, then by the first message of each */
+    struct tree line; /* lanes by their standing */
     uint64_t members;
+};
+
+struct standing {
+    uint64_t rank;     /* fair: the fewer are held the lower; then the priority */
+    uint64_t ready_ms; /* this and the rest: of the lane's first message */
+    uint64_t order;
+    struct uuid id;
 };
 
 struct lane {
     struct lane *next; /* of the same key */
     struct tree_node in_line;
-    struct tree members; /* one at least */
-    uint64_t rank;       /* fair: the fewer are held the lower; then the priority */
+    struct standing standing; /* while it is in the line */
+    struct tree members;      /* one at least */
 };
 
 struct key {
@@ -109,17 +116,26 @@ first_of(const struct lane *lane)
 }
 
 static int
+compare_standings(const struct standing *a, const struct standing *b)
+{
+    if (a->rank != b->rank)
+        return compare_u64(a->rank, b->rank);
+    if (a->ready_ms != b->ready_ms)
+        return compare_u64(a->ready_ms, b->ready_ms);
+    return a->order != b->order ? compare_u64(a->order, b->order)
+                                : uuid_compare(&a->id, &b->id);
+}
+
+static int
 compare_lanes(const struct tree_node *a, const struct tree_node *b)
 {
-    int order = compare_u64(lane_of(a)->rank, lane_of(b)->rank);
-    return order != 0 ? order
-                      : compare_times(first_of(lane_of(a)), first_of(lane_of(b)));
+    return compare_standings(&lane_of(a)->standing, &lane_of(b)->standing);
 }
 
 static int
 compare_with_rank(const void *rank, const struct tree_node *node)
 {
-    return compare_u64(*(const uint64_t *)rank, lane_of(node)->rank);
+    return compare_u64(*(const uint64_t *)rank, lane_of(node)->standing.rank);
 }
 
 /* --- Keys --- */
@@ -197,6 +213,13 @@ add_member(struct keys *keys, struct key *key, struct message *m)
 }
 
 static void
+leave_line(struct keys *keys, struct lane *lane)
+{
+    if (tree_is_linked(&lane->in_line))
+        tree_remove(&keys->line, &lane->in_line);
+}
+
+static void
 remove_member(struct keys *keys, struct key *key, const struct message *m)
 {
     struct lane **at = find_lane(keys, key, m);
@@ -209,6 +232,7 @@ remove_member(struct keys *keys, struct key *key, const struct message *m)
     keys->members--;
     if (lane->members.count > 0)
         return;
+    leave_line(keys, lane);
     *at = lane->next;
     mem_free(lane);
 }
@@ -226,20 +250,33 @@ may_be_served(const struct queue *q, const struct key *key, const struct lane *l
     return first_of(lane)->place == PLACE_WAITING && has_room(q, key);
 }
 
-static void
-leave_line(struct keys *keys, struct key *key)
+static struct standing
+standing_of(const struct queue *q, const struct key *key, const struct lane *lane)
 {
-    for (struct lane *lane = key->lanes; lane != NULL; lane = lane->next)
-        if (tree_is_linked(&lane->in_line))
-            tree_remove(&keys->line, &lane->in_line);
+    const struct message *m = first_of(lane);
+    uint64_t held = q->keys->mode == KEY_MODE_FAIR ? key->held : 0;
+    return (struct standing){held * MESSAGE_PRIORITIES + m->fields.priority,
+                             m->ready_ms, m->order, m->id};
+}
+
+static bool
+is_in_place(const struct queue *q, const struct key *key, const struct lane *lane)
+{
+    if (!may_be_served(q, key, lane))
+        return !tree_is_linked(&lane->in_line);
+    struct standing standing = standing_of(q, key, lane);
+    return tree_is_linked(&lane->in_line) &&
+           compare_standings(&standing, &lane->standing) == 0;
 }
 
 static void
-enter_line(const struct queue *q, struct key *key)
+update_line(const struct queue *q, struct key *key)
 {
-    uint64_t held = q->keys->mode == KEY_MODE_FAIR ? key->held : 0;
     for (struct lane *lane = key->lanes; lane != NULL; lane = lane->next) {
-        lane->rank = held * MESSAGE_PRIORITIES + first_of(lane)->fields.priority;
+        if (is_in_place(q, key, lane))
+            continue;
+        leave_line(q->keys, lane);
+        lane->standing = standing_of(q, key, lane);
         if (may_be_served(q, key, lane))
             tree_insert(&q->keys->line, &lane->in_line);
     }
@@ -248,9 +285,9 @@ enter_line(const struct queue *q, struct key *key)
 /* --- Messages come and go --- */
 
 static bool
-is_live(const struct message *m)
+is_live(enum place place)
 {
-    return m->place != PLACE_NONE && m->place != PLACE_DEAD;
+    return place != PLACE_NONE && place != PLACE_DEAD;
 }
 
 static bool
@@ -275,47 +312,46 @@ keys_of(struct queue *q)
 }
 
 void
-keys_enter(struct queue *q, struct message *m)
+keys_enter(struct queue *q, struct message *m, struct key *key)
 {
-    if (!is_live(m))
+    if (!is_live(m->place))
         return;
     struct keys *keys = keys_of(q);
-    struct key *key = find_key(keys, m);
+    if (key == NULL)
+        key = find_key(keys, m);
     if (key == NULL)
         key = add_key(keys, m);
-    leave_line(keys, key);
     key->held += m->place != PLACE_WAITING;
     if (is_member(keys, m))
         add_member(keys, key, m);
-    enter_line(q, key);
+    update_line(q, key);
 }
 
-void
-keys_leave(struct queue *q, struct message *m)
+struct key *
+keys_leave(struct queue *q, struct message *m, enum place to)
 {
-    if (!is_live(m))
-        return;
+    if (!is_live(m->place))
+        return NULL;
     struct keys *keys = q->keys;
     struct key *key = find_key(keys, m);
     assert(key != NULL);
-    leave_line(keys, key);
     key->held -= m->place != PLACE_WAITING;
     if (is_member(keys, m))
         remove_member(keys, key, m);
-    if (key->lanes != NULL || key->held > 0) {
-        enter_line(q, key);
-        return;
+    if (is_live(to))
+        return key;
+    update_line(q, key);
+    if (key->lanes == NULL && key->held == 0) {
+        map_remove(&keys->by_name, &key->in_keys);
+        mem_free(key);
     }
-    map_remove(&keys->by_name, &key->in_keys);
-    mem_free(key);
+    return NULL;
 }
 
 static void
 limit_changed(struct queue *q, const struct message *m)
 {
-    struct key *key = find_key(q->keys, m);
-    leave_line(q->keys, key);
-    enter_line(q, key);
+    update_line(q, find_key(q->keys, m));
 }
 
 /* Only keys of which something is held are concerned. */
@@ -379,7 +415,7 @@ keys_ready(const struct queue *q, uint64_t now_ms)
         struct message *m = first_of(lane_of(node));
         if (m->ready_ms <= now_ms)
             return m;
-        node = tree_lower(line, &lane_of(node)->rank, true, compare_with_rank);
+        node = tree_lower(line, &lane_of(node)->standing.rank, true, compare_with_rank);
     }
     return NULL;
 }
@@ -418,8 +454,8 @@ check_message(const struct queue *q, const struct message *m)
         return "a message is not among those of its key, or should not be";
     if (lane != NULL && !tree_check(&lane->members))
         return "the messages of a key are out of order";
-    if (lane != NULL && tree_is_linked(&lane->in_line) != may_be_served(q, key, lane))
-        return "a key may be served and is not, or the other way round";
+    if (lane != NULL && !is_in_place(q, key, lane))
+        return "a key does not stand in the line as it should";
     return NULL;
 }
 
