@@ -1,4 +1,4 @@
-// The load of doors.mjs: a client for each door. Another door needs another entry in `clients`, and nothing else.
+// The load of doors.mjs: a client for each door. Another door needs another entry in `clients`.
 //
 // A site is where the load goes: { cluster, node, queue, body, durability, nextKey() }; nextKey() may give undefined.
 // A client has
@@ -6,9 +6,12 @@
 //   goal              the most that a message may cost, as a ratio to the first client; optional
 //   connect(site)     a connection that has logged in, with TLS. It has
 //     publish(work)   publishes as long as work.take() gives any, and ends when all are confirmed
+//     prepare()       what consume() needs and is not to be measured; optional
 //     consume(work)   receives and acknowledges, tells each with work.finish(), and ends when no more are to come
 //     close()
 import assert from "node:assert/strict";
+import { setImmediate } from "node:timers/promises";
+import { Client } from "../e2e/lib.mjs";
 import { HttpConnection, elements, smqRequest, sqsRequest } from "../e2e/pull.mjs";
 import { WINDOW, connectAmqpSite } from "./amqp.mjs";
 
@@ -41,7 +44,7 @@ function onFrames({ socket, frames }, take) {
   socket.removeAllListeners("message").on("message", (data) => {
     if (stream.writableCorked === 0) {
       stream.cork();
-      setImmediate(() => stream.uncork());
+      setImmediate().then(() => stream.uncork());
     }
     const frame = JSON.parse(data);
     assert.equal(frame.code, undefined, frame.status);
@@ -49,23 +52,26 @@ function onFrames({ socket, frames }, take) {
   });
 }
 
-async function connectWebSocket({ cluster, node, body, durability, nextKey }) {
-  const where = { node: node.id - 1, socket: { perMessageDeflate: false } };
-  const publisher = await cluster.publisher(where);
+async function connectWebSocket({ cluster, node, body, durability, nextKey }, window) {
+  const socket = { perMessageDeflate: false };
+  const publisher = await cluster.publisher({ node: node.id - 1, socket });
+  let subscriber;
   return {
     publish(work) {
       const send = () => work.take(1) && publisher.send({ body, durability, publisherkey: nextKey() });
       onFrames(publisher, () => { work.finish(1); send(); });
-      for (let i = 0; i < WINDOW; i++) send();
+      for (let i = 0; i < window; i++) send();
       return work.finished;
     },
+    async prepare() {
+      subscriber = await Client.open(node.url, cluster.ca, socket);
+    },
     async consume(work) {
-      const subscriber = await cluster.subscriber(WINDOW, where);
+      await subscriber.ask(cluster.login("subscriber", { capacity: window }));
       onFrames(subscriber, ({ id, status }) => (status === undefined ? subscriber.send({ id, ack: 1 }) : work.finish(1)));
       await work.finished;
-      await subscriber.drop();
     },
-    close: () => publisher.drop(),
+    close: () => Promise.all([publisher.drop(), subscriber?.drop()]),
   };
 }
 
@@ -103,6 +109,7 @@ function smq({ cluster, queue, body }) {
 async function connectPull(site, protocol, batch) {
   const connection = await HttpConnection.open(site.node.pulls, { ca: site.cluster.ca });
   async function ask(request) {
+    await setImmediate(); // the requests of one turn leave together, as those of a WebSocket client do
     const { status, text } = await connection.ask(request);
     assert.ok(status >= 200 && status < 300 && !text.includes("SenderFault"), `${status} ${text}`);
     return text;
@@ -124,13 +131,16 @@ async function connectPull(site, protocol, batch) {
   };
 }
 
+const websocket = (window) => ({ inFlight: window, connect: (site) => connectWebSocket(site, window) });
 const pull = (protocol, batch, goal) => ({ inFlight: batch, goal, connect: (site) => connectPull(site, protocol(site), batch) });
 
 export const clients = {
-  websocket: { inFlight: WINDOW, connect: connectWebSocket },
+  websocket: websocket(WINDOW),
   amqp: { inFlight: WINDOW, goal: 1.1, connect: connectAmqpSite },
+  "websocket-10": websocket(10),
   "sqs-10": pull(sqs, 10, 1),
   "smq-10": pull(smq, 10, 1),
+  "websocket-1": websocket(1),
   "sqs-1": pull(sqs, 1, 3),
   "smq-1": pull(smq, 1, 3),
 };

@@ -29,11 +29,11 @@ const queueCommand = (site, verb, ...more) => site.cluster.ctl(site.node.id, "qu
 
 /** Without snapshots: they would fall into the time of any one client. */
 async function withSite(use) {
-  const cluster = await Cluster.up({ set: { "max-tasks": 2 * CONNECTIONS, "snapshot-min-bytes": 2 ** 33 } });
+  const cluster = await Cluster.up({ set: { "max-tasks": 10 * CONNECTIONS, "snapshot-min-bytes": 2 ** 33 } });
   try {
     const node = cluster.info.nodes[(await cluster.waitLeader()) - 1];
     const site = { cluster, node, queue: cluster.info.queue, body: "x".repeat(options.size ?? 1024), durability: Number(options.durability ?? 2), nextKey: () => undefined };
-    queueCommand(site, "set", `default-durability=${site.durability}`, "lease-secs=3600");
+    queueCommand(site, "set", `default-durability=${site.durability}`, "lease-secs=3600", "no-reply-timeout-secs=60");
     await use(site);
   } finally {
     cluster.down();
@@ -52,6 +52,7 @@ async function passThrough(site, client, count) {
   const connections = await openMany(Math.ceil(IN_FLIGHT / client.inFlight), () => client.connect(site));
   const us = {};
   for (const phase of ["publish", "consume"]) {
+    if (phase === "consume") for (const c of connections) await c.prepare?.();
     const work = new Work(count);
     const before = ofNodes(site, processorUs);
     await Promise.all(connections.map((c) => c[phase](work)));
@@ -94,7 +95,7 @@ async function keys() {
 
 async function idle() {
   row(`${CONNECTIONS} idle connections`, "KiB each");
-  for (const name of chosen(Object.keys(clients).filter((each) => !each.startsWith("smq") && each !== "sqs-10"))) { // those are connections as of sqs-1
+  for (const name of chosen(["websocket", "amqp", "sqs-1"])) {
     await withSite(async (site) => {
       await (await clients[name].connect(site)).close(); // what a first login costs
       const before = ofNodes(site, residentKiB);
