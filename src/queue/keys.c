@@ -312,46 +312,40 @@ keys_of(struct queue *q)
 }
 
 void
-keys_enter(struct queue *q, struct message *m, struct key *key)
+keys_enter(struct queue *q, struct message *m)
 {
     if (!is_live(m->place))
         return;
     struct keys *keys = keys_of(q);
-    if (key == NULL)
-        key = find_key(keys, m);
+    struct key *key = m->key != NULL ? m->key : find_key(keys, m);
     if (key == NULL)
         key = add_key(keys, m);
+    m->key = key;
     key->held += m->place != PLACE_WAITING;
     if (is_member(keys, m))
         add_member(keys, key, m);
     update_line(q, key);
 }
 
-struct key *
+void
 keys_leave(struct queue *q, struct message *m, enum place to)
 {
     if (!is_live(m->place))
-        return NULL;
+        return;
     struct keys *keys = q->keys;
-    struct key *key = find_key(keys, m);
+    struct key *key = m->key;
     assert(key != NULL);
     key->held -= m->place != PLACE_WAITING;
     if (is_member(keys, m))
         remove_member(keys, key, m);
     if (is_live(to))
-        return key;
+        return;
+    m->key = NULL;
     update_line(q, key);
     if (key->lanes == NULL && key->held == 0) {
         map_remove(&keys->by_name, &key->in_keys);
         mem_free(key);
     }
-    return NULL;
-}
-
-static void
-limit_changed(struct queue *q, const struct message *m)
-{
-    update_line(q, find_key(q->keys, m));
 }
 
 /* Only keys of which something is held are concerned. */
@@ -361,11 +355,11 @@ keys_limit_changed(struct queue *q)
     if (q->settings[SETTING_KEY_MODE] != KEY_MODE_LIMIT)
         return;
     for (struct tree_node *n = tree_first(&q->leased); n != NULL; n = tree_next(n))
-        limit_changed(q, CONTAINER_OF(n, struct message, in_leased));
+        update_line(q, CONTAINER_OF(n, struct message, in_leased)->key);
     for (struct tree_node *n = tree_first(&q->line); n != NULL; n = tree_next(n)) {
         const struct session *x = CONTAINER_OF(n, struct session, in_line);
         LIST_FOREACH (node, &x->held)
-            limit_changed(q, CONTAINER_OF(node, struct message, in_held));
+            update_line(q, CONTAINER_OF(node, struct message, in_held)->key);
     }
 }
 
@@ -425,8 +419,7 @@ keys_ready_beside(const struct queue *q, const struct message *m, uint64_t now_m
 {
     if (q->keys->mode != KEY_MODE_ORDERED)
         return NULL;
-    const struct key *key = find_key(q->keys, m);
-    const struct tree_node *next = tree_next(find_member(q->keys, key->lanes, m));
+    const struct tree_node *next = tree_next(find_member(q->keys, m->key->lanes, m));
     struct message *beside = next == NULL ? NULL : message_of(next);
     return beside != NULL && beside->place == PLACE_WAITING &&
                    beside->ready_ms <= now_ms
@@ -437,7 +430,7 @@ keys_ready_beside(const struct queue *q, const struct message *m, uint64_t now_m
 bool
 keys_have_room(const struct message *m)
 {
-    return has_room(m->queue, find_key(m->queue->keys, m));
+    return has_room(m->queue, m->key);
 }
 
 /* --- Check --- */
@@ -446,7 +439,7 @@ static const char *
 check_message(const struct queue *q, const struct message *m)
 {
     struct key *key = find_key(q->keys, m);
-    if (key == NULL)
+    if (key == NULL || key != m->key)
         return "a message has a key that is not known";
     const struct lane *lane = *find_lane(q->keys, key, m);
     const struct tree_node *node = lane == NULL ? NULL : find_member(q->keys, lane, m);

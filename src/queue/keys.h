@@ -28,14 +28,10 @@ keys_keep_order(const struct queue *q)
     return q->settings[SETTING_KEY_MODE] == KEY_MODE_ORDERED;
 }
 
-struct key;
-
-/* The queue uses keys, and m is about to leave its place for that one (PLACE_NONE: it
- * leaves the queue). If it stays in the index its key is returned, and the index is whole
- * again only when keys_enter() was given that. */
-struct key *keys_leave(struct queue *q, struct message *m, enum place to);
-/* m has come to its place. key: of keys_leave(), or NULL. */
-void keys_enter(struct queue *q, struct message *m, struct key *key);
+/* The queue uses keys. m is about to leave its place for that one (PLACE_NONE: it leaves
+ * the queue), or has come to its place. Between the two the index is not to be asked. */
+void keys_leave(struct queue *q, struct message *m, enum place to);
+void keys_enter(struct queue *q, struct message *m);
 /* The setting key-limit has changed. O(held messages). */
 void keys_limit_changed(struct queue *q);
 void keys_free(struct keys *keys); /* the messages may be anywhere; NULL is fine */

@@ -14,6 +14,7 @@
 
 struct dedup;
 struct history;
+struct key;
 struct keys;
 struct runs;
 struct trail;
@@ -59,6 +60,7 @@ struct message {
     uint64_t sent_mark;     /* leader: delivery number on its connection, 0: none */
     struct blob *body;      /* the body, then the key, then the attributes */
     struct trail *trail;    /* what became of it (queue/trail.h), or NULL */
+    struct key *key;        /* while it is in the index of queue/keys.h; else NULL */
     uint32_t deliveries;    /* times given to somebody */
     struct given given;
     uint32_t image_mark; /* the last image that has it already */

@@ -186,9 +186,8 @@ place_message(struct message *m, const struct message_spot *to)
 {
     struct queue *q = to->queue;
     assert((to->place == PLACE_HELD) == (to->holder != NULL));
-    struct key *key = NULL;
     if (keys_are_used(m->queue))
-        key = keys_leave(m->queue, m, q == m->queue ? to->place : PLACE_NONE);
+        keys_leave(m->queue, m, q == m->queue ? to->place : PLACE_NONE);
     unlink_from_place(m->queue, m);
     move_ids(m, q, to->place);
     m->queue = q;
@@ -204,7 +203,7 @@ place_message(struct message *m, const struct message_spot *to)
     m->was_sent = m->is_unseen = false;
     link_to_place(q, m);
     if (keys_are_used(q))
-        keys_enter(q, m, key);
+        keys_enter(q, m);
     if (q->next_order <= m->order)
         q->next_order = m->order + 1;
 }
