@@ -8,12 +8,34 @@
 #include <assert.h>
 #include <string.h>
 
+struct call_with_lists {
+    struct call call; /* first: it is freed as this */
+    struct call_handle handles[CALL_ENTRIES];
+    uint32_t handle_secs[CALL_ENTRIES];
+    struct call_setting settings[SETTING_COUNT];
+    struct call_result results[CALL_ENTRIES];
+};
+
+static struct call *
+new_with_lists(void)
+{
+    struct call_with_lists *all = mem_try_calloc(1, sizeof *all);
+    if (all == NULL)
+        return NULL;
+    all->call.handles = all->handles;
+    all->call.handle_secs = all->handle_secs;
+    all->call.settings = all->settings;
+    all->call.results = all->results;
+    return &all->call;
+}
+
 struct call *
 call_new(enum call_verb verb, uint64_t conn, struct slice queue, uint8_t entries)
 {
     assert(queue.size <= CALL_NAME_BYTES);
     assert(entries <= CALL_ENTRIES);
-    struct call *call = mem_try_calloc(1, sizeof *call);
+    struct call *call =
+        verb == CALL_RECEIVE ? mem_try_calloc(1, sizeof *call) : new_with_lists();
     if (call == NULL)
         return NULL;
     call->parcel.kind = PARCEL_CALL;

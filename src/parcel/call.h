@@ -108,6 +108,16 @@ struct call_queue {
     uint64_t dead; /* its own dead letters, that stay with it */
 };
 
+struct call_result {
+    uint16_t code; /* of this entry alone */
+    struct uuid id;
+    uint64_t sequence;
+    uint64_t until_ms; /* SEND: a delay's end; EXTEND: the lease's */
+    uint32_t lease;    /* EXTEND with CALL_RENEWS: the new one */
+};
+
+/* handles, handle_secs, settings and results are NULL for RECEIVE: thousands of those may
+ * wait. */
 struct call {
     struct parcel parcel; /* kind PARCEL_CALL; conn: who gets the reply */
     enum call_verb verb;
@@ -125,11 +135,11 @@ struct call {
     /* SEND */
     struct call_send *send;
     /* DELETE, EXTEND */
-    struct call_handle handles[CALL_ENTRIES];
-    uint32_t handle_secs[CALL_ENTRIES]; /* EXTEND: 0 gives it back at once */
+    struct call_handle *handles; /* CALL_ENTRIES, as the next */
+    uint32_t *handle_secs;       /* EXTEND: 0 gives it back at once */
 
     /* CREATE, SET */
-    struct call_setting settings[SETTING_COUNT];
+    struct call_setting *settings; /* room for SETTING_COUNT */
     uint8_t setting_count;
     bool has_dead_letters_to;
     uint8_t target_size; /* dead-letters-to ("" takes it off); MOVE_START: where to */
@@ -148,15 +158,9 @@ struct call {
     struct uuid run;
 
     /* --- The reply --- */
-    uint16_t code; /* 0, or why nothing was done (parcel/failure.h) */
-    bool is_new;   /* CREATE: the queue was not there before */
-    struct {
-        uint16_t code; /* of this entry alone */
-        struct uuid id;
-        uint64_t sequence;
-        uint64_t until_ms; /* SEND: a delay's end; EXTEND: the lease's */
-        uint32_t lease;    /* EXTEND with CALL_RENEWS: the new one */
-    } results[CALL_ENTRIES];
+    uint16_t code;                 /* 0, or why nothing was done (parcel/failure.h) */
+    bool is_new;                   /* CREATE: the queue was not there before */
+    struct call_result *results;   /* CALL_ENTRIES */
     struct call_message *messages; /* RECEIVE, PEEK: message_count; owned */
     uint32_t message_count;
     struct call_queue *info; /* GET; owned */

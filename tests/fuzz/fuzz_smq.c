@@ -3,7 +3,8 @@
  *
  *   0  u8   what the core answers: bits 0 to 2 the call's code, 3 to 5 that of its
  *           first entry, 6 messages, 7 more of a list
- *   1  ...  the request's first line without its version, LF, the body
+ *   1  ...  the request's first line without its version, LF, the body; or LF, and a
+ *           whole request, signed by whoever made it up
  *
  * Besides not crashing: a call is within its contract, and a response is XML or empty.
  */
@@ -82,7 +83,8 @@ fill_answer(struct call *call, uint8_t how)
         require(call->send[i].priority <= 16);
     }
     call->code = codes[how & 7];
-    call->results[0].code = codes[how >> 3 & 7];
+    if (call->results != NULL)
+        call->results[0].code = codes[how >> 3 & 7];
     call->info = mem_calloc(1, sizeof *call->info);
     call->has_more = (how & 128) != 0;
     if ((how & 64) == 0)
@@ -119,7 +121,11 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (line == NULL)
         return 0;
     struct slice first = slice_of(data + 1, (size_t)(line - data) - 1);
-    put_request(first, slice_of(line + 1, size - first.size - 2), &request);
+    struct slice rest = slice_of(line + 1, size - first.size - 2);
+    if (first.size == 0)
+        bytes_put_slice(&request, rest);
+    else
+        put_request(first, rest, &request);
     struct access_keys *keys = make_keys();
     struct http_io io = {
         .now_ms = 1, .wall_ms = 1, .keys = keys, .out = &out, .to_core = &to_core};
@@ -133,7 +139,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         fill_answer(call, data[0]);
         http_conn_deliver(c, &call->parcel, &io);
     }
-    check_response(&out);
+    if (first.size > 0) /* else there may be no response, or several */
+        check_response(&out);
     http_conn_close(c, &io);
     http_site_fini(&site);
     access_keys_put(keys);

@@ -264,7 +264,8 @@ pull_told(struct sim *s, const struct sim_conn *conn, const struct call *call)
 {
     const struct sim_client *c = &s->clients[conn->client];
     sim_say(s, "n%u -> c%u: call %u: %u, %u, %u messages", conn->node, c->id,
-            call->verb, call->code, call->results[0].code, call->message_count);
+            call->verb, call->code, call->results == NULL ? 0 : call->results[0].code,
+            call->message_count);
     if (call->code != 0)
         return; /* the queue was lost with its leader */
     s->counts.calls++;
