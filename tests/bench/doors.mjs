@@ -1,9 +1,10 @@
 // What each door costs, beside the WebSocket door in the same run.
 //
-//   node tests/bench/doors.mjs [--short] [--only cost|keys|idle|polls] [--clients NAME,...] [--size BYTES] [--durability N]
+//   node tests/bench/doors.mjs [--short] [--only cost|keys|idle|polls] [--clients NAME,...] [--rounds N] [--size BYTES] [--durability N]
 //
 // Three nodes and the load (clients.mjs) share this machine; clients are at the leader, with TLS. Processor time is that
 // of all three nodes. It prints the goals and judges nothing. HOLDFAST_BIN names another build directory.
+// It needs 11,000 descriptors (ulimit -Hn), and 8 GiB in the folder for temporary files.
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
 import { Cluster, sleep, until } from "../e2e/lib.mjs";
@@ -12,9 +13,9 @@ import { processorUs, residentKiB } from "../e2e/usage.mjs";
 import { Work, clients } from "./clients.mjs";
 
 const text = { type: "string" };
-const { values: options } = parseArgs({ options: { short: { type: "boolean" }, only: text, clients: text, size: text, durability: text } });
+const { values: options } = parseArgs({ options: { short: { type: "boolean" }, only: text, clients: text, rounds: text, size: text, durability: text } });
 const SCALE = options.short ? 0.1 : 1;
-const ROUNDS = options.short ? 1 : 5;
+const ROUNDS = Number(options.rounds ?? (options.short ? 1 : 3));
 const IN_FLIGHT = 1000; // messages of all connections together
 const COUNT = 30000 * SCALE;
 const KEYS = 100000 * SCALE;
@@ -52,7 +53,7 @@ async function passThrough(site, client, count) {
   const connections = await openMany(Math.ceil(IN_FLIGHT / client.inFlight), () => client.connect(site));
   const us = {};
   for (const phase of ["publish", "consume"]) {
-    if (phase === "consume") for (const c of connections) await c.prepare?.();
+    if (phase === "consume") await Promise.all(connections.map((c) => c.prepare?.()));
     const work = new Work(count);
     const before = ofNodes(site, processorUs);
     await Promise.all(connections.map((c) => c[phase](work)));
@@ -64,10 +65,10 @@ async function passThrough(site, client, count) {
 }
 
 /** The rivals take turns, when the first one has warmed the nodes. Medians; a ratio is to the first one in the same round. */
-async function compare(title, rivals, rounds) {
+async function compare(title, rivals) {
   const results = rivals.map(() => []);
   await rivals[0].run();
-  for (let round = 0; round < rounds; round++) for (const [i, { run }] of rivals.entries()) results[i].push(await run());
+  for (let round = 0; round < ROUNDS; round++) for (const [i, { run }] of rivals.entries()) results[i].push(await run());
   row(title, "publish", "ratio", "consume", "ratio", "both", "ratio", "goal");
   for (const [i, { name, goal }] of rivals.entries()) {
     const medians = (phase) => [results[i].map((us) => us[phase]), results[i].map((us, round) => us[phase] / results[0][round][phase])].map((values) => quantile(values, 0.5));
@@ -77,7 +78,7 @@ async function compare(title, rivals, rounds) {
 
 function cost() {
   const rival = (site, name) => ({ name, goal: clients[name].goal, run: () => passThrough(site, clients[name], COUNT) });
-  return withSite((site) => compare("processor us a message", chosen(Object.keys(clients)).map((name) => rival(site, name)), ROUNDS));
+  return withSite((site) => compare("processor us a message", chosen(Object.keys(clients)).map((name) => rival(site, name))));
 }
 
 /** Each key has two messages, far from each other. */
@@ -89,7 +90,7 @@ async function keys() {
   }
   for (const name of chosen(["websocket", "sqs-10"])) {
     const rivals = (site) => ["none", "ordered", "fair"].map((mode, i) => ({ name: mode, goal: i > 0 ? 1.3 : undefined, run: () => run(site, clients[name], mode) }));
-    await withSite((site) => compare(`${KEYS} keys, ${name}, us`, rivals(site), Math.min(ROUNDS, 3)));
+    await withSite((site) => compare(`${KEYS} keys, ${name}, us`, rivals(site)));
   }
 }
 
