@@ -8,7 +8,7 @@
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
 import { Cluster, sleep, until } from "../e2e/lib.mjs";
-import { HttpConnection, sqsRequest } from "../e2e/pull.mjs";
+import { HttpConnection, outcome, sqsRequest } from "../e2e/pull.mjs";
 import { processorUs, residentKiB } from "../e2e/usage.mjs";
 import { Work, clients } from "./clients.mjs";
 
@@ -112,13 +112,17 @@ async function measurePolls(site, door, count) {
   const request = (action, parameters) => sqsRequest(site.cluster.info.access_key, action, { QueueUrl: site.queue, ...parameters });
   const open = () => HttpConnection.open(site.node[door], { ca: site.cluster.ca });
   const poll = request("ReceiveMessage", { WaitTimeSeconds: 20 });
+  const ended = [];
   let wake;
   async function keepPolling(c) {
-    for (let response; (response = await c.ask(poll)).status === 200; ) if (response.text !== "{}") wake(performance.now());
+    let response;
+    while ((response = await c.ask(poll)).status === 200) if (response.text !== "{}") wake(performance.now());
+    ended.push(outcome(response));
   }
   const before = ofNodes(site, residentKiB);
   await openMany(count, async () => { keepPolling(await open()); });
-  await until(() => queueCommand(site, "show").polls >= 0.99 * count); // the time of some is just up
+  await until(() => ended.length > 0 || queueCommand(site, "show").polls >= 0.95 * count); // the time of some is just up
+  assert.equal(ended.length, 0, `${ended.length} polls have failed: ${[...new Set(ended)]}`);
   const kib = (ofNodes(site, residentKiB) - before) / count;
   const sender = await open();
   const send = request("SendMessage", { MessageBody: site.body });
