@@ -16,6 +16,7 @@
 #include "protocol/sqs/door.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/sqs/core.h"
+#include "wire/head.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -174,7 +175,8 @@ send_raw(struct core *core, struct slice text)
     if (end == NULL)
         return;
     size_t size = (size_t)(end - text.data) + 2;
-    if (http_request_read(slice_of(text.data, size), &r, &framing) != 0)
+    struct slice head = slice_of(text.data, size);
+    if (head_is_hopeless(head) || http_request_read(head, &r, &framing) != 0)
         return;
     r.body = slice_of(end + 4, text.size - size - 2);
     if (http_door_sqs.is_for(&r))

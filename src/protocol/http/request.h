@@ -15,9 +15,10 @@ struct http_framing {
     bool expects_continue;
 };
 
-/* head: from the request line to the CR LF of the last header. Fills all of the request
- * but body and is_tls; its slices lie in head. 0, or the status to refuse it with: with
- * 400 and 505 the request means nothing, with others it can be read. */
+/* head: from the request line to the CR LF of the last header; head_is_hopeless() must
+ * be false of it. Fills all of the request but body and is_tls; its slices lie in head.
+ * 0, or the status to refuse it with: with 400 and 505 the request means nothing, with
+ * others it can be read. */
 unsigned http_request_read(struct slice head,
                            struct http_request *ret_request,
                            struct http_framing *ret_framing) MUST_USE;
