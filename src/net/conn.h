@@ -86,9 +86,8 @@ struct conn {
     size_t wanted_bytes;   /* in line: what there must be room for */
 
     struct backlog backlog;
-    size_t
-        grown_bytes; /* by how much the last delivery is longer than the broker thinks */
-    size_t weight;   /* as counted in the worker's share */
+    size_t grown_bytes; /* of the last delivery, beyond what the broker has charged */
+    size_t weight;      /* as counted in the worker's share */
 
     uint64_t socket_read; /* as counted so far, see conn_account() */
     uint64_t socket_written;

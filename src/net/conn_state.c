@@ -363,6 +363,10 @@ conn_finish(struct conn *c, enum ending ending)
                     "\"no memory for a request, closing\"");
         ending = ENDING_SILENT;
     }
+    if (c->stream.complaint != NULL)
+        log_limited(LOG_INFO, "client.rejected", "conn=%llu door=%s reason=%s",
+                    (unsigned long long)c->stream.number, log_quote(c->door->name),
+                    log_quote(c->stream.complaint));
     close_protocol(c);
     forget_backlog(c);
     forget_input(c);

@@ -61,8 +61,9 @@ struct stream {
     /* --- The protocol writes, the sockets act on it --- */
     void *state;
     enum ending ending;
-    bool is_known; /* a login was good: a stranger's limits are over */
-    bool is_busy;  /* takes nothing until it is done with what it has */
+    const char *complaint; /* why it ends, if the operator should hear it; static */
+    bool is_known;         /* a login was good: a stranger's limits are over */
+    bool is_busy;          /* takes nothing until it is done with what it has */
     /* What comes now does not count: a reply that is due will end the connection. */
     bool has_said_all;
     bool wants_room; /* turn() is to be called when the socket has taken the output */

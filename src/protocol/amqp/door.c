@@ -125,7 +125,12 @@ on_header(struct amqp *a, const uint8_t *header)
     const char *ours = is_sasl ? HEADER_SASL : HEADER_AMQP;
     say_head(a->stream, ours);
     if (memcmp(header, ours, AMQP_HEAD_BYTES) != 0) {
-        a->stream->ending = ENDING_REFUSED;
+        bool is_amqp = memcmp(header, HEADER_AMQP, AMQP_HEAD_BYTES) == 0;
+        amqp_close(
+            a, ENDING_REFUSED,
+            AMQP_BECAUSE("not-allowed", is_amqp ? "This listener wants a login."
+                                                : "The client does not speak AMQP 1.0 "
+                                                  "(0-9-1 is another protocol)."));
         return;
     }
     a->phase = is_sasl ? AMQP_PHASE_SASL : AMQP_PHASE_OPENING;
@@ -358,6 +363,7 @@ end(struct stream *s, enum farewell why)
         break;
     case FAREWELL_NO_TLS:
         say_head(s, HEADER_TLS);
+        s->complaint = "This listener wants TLS.";
         break;
     }
 }

@@ -172,6 +172,8 @@ amqp_close(struct amqp *a, enum ending ending, struct amqp_error error)
     if (a->stream->ending != ENDING_NONE)
         return;
     a->stream->ending = ending;
+    if (ending != ENDING_SILENT)
+        a->stream->complaint = error.text;
     if (a->phase < AMQP_PHASE_OPENING)
         return;
     if (a->phase == AMQP_PHASE_OPENING)

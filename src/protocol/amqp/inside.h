@@ -88,8 +88,7 @@ struct amqp_link {
     struct list unsettled;
     struct list_node in_ready; /* linked: one waits, and there is credit */
     uint64_t handled;          /* deliveries of the broker that wait no more */
-    uint64_t
-        sent_end; /* the place in the output where the last of them counts as sent */
+    uint64_t sent_end;         /* where the last of them ends in the output */
     struct credit_fields told; /* to the broker, last */
     bool is_draining;
     bool is_drained; /* the broker has no more for this drain */

@@ -122,7 +122,10 @@ conclude(struct amqp *a, bool is_good)
     a->phase = AMQP_PHASE_HEADER;
     a->is_logged_in = is_good;
     if (!is_good)
-        a->stream->ending = ENDING_REFUSED;
+        amqp_close(
+            a, ENDING_REFUSED,
+            AMQP_BECAUSE("unauthorized-access",
+                         "A login failed: no such access key, secret or mechanism."));
 }
 
 void

@@ -60,6 +60,7 @@ START_TEST(only_a_secret_or_a_certificate_logs_in)
     say("%s", logins[_i].init);
     EXPECT(logins[_i].is_good ? "*; *; SASL_OUTCOME(0)" : "*; *; SASL_OUTCOME(1)");
     ck_assert(has_ended() != logins[_i].is_good);
+    ck_assert((rig.sockets.stream.complaint == NULL) == logins[_i].is_good);
 }
 END_TEST
 
