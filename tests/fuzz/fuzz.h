@@ -4,18 +4,22 @@
 
 #include "base/bytes.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* Must hold for every input. The stack that the sanitizer prints says which one did
- * not. */
 static inline void
-require(bool holds)
+require_at(bool holds, const char *file, int line)
 {
-    if (!holds)
-        abort();
+    if (holds)
+        return;
+    (void)fprintf(stderr, "%s:%d: what is required here does not hold\n", file, line);
+    abort();
 }
+
+/* Must hold for every input. */
+#define require(...) require_at((__VA_ARGS__), __FILE__, __LINE__)
 
 /* Bytes that are allocated now, to bound what an input makes us hold; 0 in a build that
  * cannot tell. */
