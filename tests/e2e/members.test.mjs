@@ -105,8 +105,8 @@ test("an invitation is signed by an authority of the nodes alone", () => {
 test("a node that joined and was not added yet says what it is", async () => {
   const dir = join(cluster.dir, "node9");
   mkdirSync(dir);
-  const text = readFileSync(join(nodeOf(1).dir, "holdfast.conf"), "utf8").replace(/^pull-.*\n/gm, "");
-  const free = [50, 51, 52].map((i) => Number(text.match(/^client-listen = .*:([0-9]+)$/m)[1]) + i); // of this cluster's range
+  const text = readFileSync(join(nodeOf(1).dir, "holdfast.conf"), "utf8").replace(/^(pull|amqp)-.*\n/gm, "");
+  const free = [18, 8, 28].map((i) => Number(text.match(/^client-listen = .*:([0-9]+)$/m)[1]) + i); // those of a ninth node
   const invitation = join(cluster.dir, "nine.json");
   assert.equal(at(1, "cluster", "invite", "9", `127.0.0.1:${free[0]}`, "--ca-cert", join(cluster.dir, "cluster-ca.pem"),
     "--ca-key", join(cluster.dir, "cluster-ca.key"), "--out", invitation).code, 0);
