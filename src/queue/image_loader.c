@@ -42,9 +42,7 @@ struct image_loader {
     struct queue *queue;  /* the last one that was read */
     struct image_counts counts;
     uint64_t messages_digest;
-    struct message *last;          /* the one in the frame before, or NULL at first */
-    const struct queue *newest_of; /* the queue of newest_id, or NULL */
-    struct uuid newest_id;
+    struct message *last;         /* the one in the frame before, or NULL at first */
     char needs[LEVEL_TEXT_BYTES]; /* to read what this program cannot */
 };
 
@@ -242,18 +240,6 @@ load_history(struct image_loader *l, struct reader *r)
     return status;
 }
 
-/* Most come in the order of their ids: one above all before it needs no look. */
-static bool
-id_is_free(struct image_loader *l, const struct queue *q, const struct message *m)
-{
-    if (q->by_id.count != 0 &&
-        (l->newest_of != q || uuid_compare(&m->id, &l->newest_id) <= 0))
-        return queue_message(q, &m->id) == NULL;
-    l->newest_of = q;
-    l->newest_id = m->id;
-    return true;
-}
-
 static enum status
 fill_message(struct image_loader *l, struct reader *r, struct message *m)
 {
@@ -267,7 +253,7 @@ fill_message(struct image_loader *l, struct reader *r, struct message *m)
     struct queue *q = l->queue;
     if (q == NULL || q->number != in.queue)
         q = state_queue(l->state, in.queue);
-    if (q == NULL || !id_is_free(l, q, m) ||
+    if (q == NULL || !queue_id_is_free(q, &m->id) ||
         message_fields_level(&m->fields) > l->state->level ||
         !image_spot_is_good(q, m, in.place, in.holder, &spot) ||
         (spot.place == PLACE_LEASED && l->state->level < HF_LEVEL_PULL))

@@ -107,6 +107,21 @@ queue_message(const struct queue *q, const struct uuid *id)
     return node == NULL ? NULL : CONTAINER_OF(node, struct message, in_by_id);
 }
 
+static bool
+is_above_all(const struct tree *ids, const struct uuid *id)
+{
+    const struct tree_node *last = tree_last(ids);
+    return last == NULL ||
+           uuid_compare(id, &CONTAINER_OF(last, struct message, in_ids)->id) > 0;
+}
+
+bool
+queue_id_is_free(const struct queue *q, const struct uuid *id)
+{
+    return (is_above_all(&q->messages, id) && is_above_all(&q->dead, id)) ||
+           queue_message(q, id) == NULL;
+}
+
 static int
 compare_id(const void *key, const struct tree_node *node)
 {

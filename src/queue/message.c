@@ -19,7 +19,7 @@ queue_publish(struct state *s,
     assert(message_fields_are_good(f) && "a field is out of its range");
     assert(publish->order < RECORD_NUMBER_LIMIT);
     assert(body->size == f->body_size + f->key_size + f->attributes_size);
-    assert(queue_message(q, &publish->id) == NULL && "this id is in the queue already");
+    assert(queue_id_is_free(q, &publish->id) && "this id is in the queue already");
     struct message *m = message_new(s);
     m->queue = q;
     m->id = publish->id;

@@ -118,6 +118,8 @@ bool queue_is_dead_target(const struct state *s, const struct queue *q);
 struct queue *state_queue_from(const struct state *s, struct slice name, bool strictly);
 struct queue *state_queue_next(const struct queue *q);
 struct message *queue_message(const struct queue *q, const struct uuid *id);
+/* No message has it. For an id above all others, as new ones are, it reads no cold memory. */
+bool queue_id_is_free(const struct queue *q, const struct uuid *id);
 /* The first in ids (q->messages or q->dead) from that id on; strictly: after it. */
 struct tree_node *
 message_ids_lower(const struct tree *ids, const struct uuid *id, bool strictly);
