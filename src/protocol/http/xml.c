@@ -8,14 +8,35 @@ is_noncharacter(const uint8_t *at, size_t left)
     return left >= 3 && at[0] == 0xef && at[1] == 0xbf && at[2] >= 0xbe;
 }
 
+#define BLOCK_BYTES 32
+
+static bool
+is_ordinary(uint8_t c)
+{
+    return c >= 0x20 && c < 0xef;
+}
+
+/* Without a branch, so that the compiler looks at many bytes at once. */
+static bool
+is_block_ordinary(const uint8_t *block)
+{
+    uint8_t others = 0;
+    for (size_t i = 0; i < BLOCK_BYTES; i++)
+        others |= !is_ordinary(block[i]);
+    return others == 0;
+}
+
 /* How many bytes at the start of text XML can carry. It does not look beyond them: a
  * text may be full of what cannot be carried. */
 static size_t
 carried_size(struct slice text)
 {
-    for (size_t at = 0; at < text.size; at++) {
+    size_t at = 0;
+    while (text.size - at >= BLOCK_BYTES && is_block_ordinary(text.data + at))
+        at += BLOCK_BYTES;
+    for (; at < text.size; at++) {
         uint8_t c = text.data[at];
-        if (c >= 0x20 && c < 0xef)
+        if (is_ordinary(c))
             continue;
         if (c < 0x20 ? c != '\t' && c != '\n' && c != '\r'
                      : is_noncharacter(text.data + at, text.size - at))

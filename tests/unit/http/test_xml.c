@@ -27,6 +27,16 @@ START_TEST(what_xml_cannot_carry_is_known_and_replaced)
     ck_assert(!xml_can_carry(LITERAL("a\0")));
     ck_assert(!xml_can_carry(LITERAL("\x1b[0m")));
     ck_assert(!xml_can_carry(LITERAL("a\xef\xbf\xbe")));
+    uint8_t text[100];
+    for (size_t at = 0; at + 3 <= sizeof text; at++) {
+        memset(text, 'x', sizeof text);
+        memcpy(text + at, "\xef\xbf\xbd", 3);
+        ck_assert(xml_can_carry(slice_of(text, sizeof text)));
+        text[at + 2] = 0xbe;
+        ck_assert(!xml_can_carry(slice_of(text, sizeof text)));
+        memcpy(text + at, "xx\x1f", 3);
+        ck_assert(!xml_can_carry(slice_of(text, sizeof text)));
+    }
     struct bytes out = {0};
     xml_put_text(&out, LITERAL("\1a\xef\xbf\xbf<"));
     ck_assert_str_eq(text_of(&out), "\xef\xbf\xbd"
