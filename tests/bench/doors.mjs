@@ -1,11 +1,12 @@
 // What each door costs, beside the WebSocket door in the same run.
 //
-//   node tests/bench/doors.mjs [--short] [--only cost|keys|idle|polls] [--clients NAME,...] [--rounds N] [--size BYTES] [--durability N]
+//   node tests/bench/doors.mjs [--short] [--only cost|keys|idle|polls] [--clients NAME,...] [--rounds N] [--size BYTES] [--durability N] [--curve NAME]
 //
 // Three nodes and the load (clients.mjs) share this machine; clients are at the leader, with TLS. Processor time is that
 // of all three nodes. It prints the goals and judges nothing. HOLDFAST_BIN names another build directory.
 // It needs 11,000 descriptors (ulimit -Hn), and 8 GiB in the folder for temporary files.
 import assert from "node:assert/strict";
+import tls from "node:tls";
 import { parseArgs } from "node:util";
 import { Cluster, sleep, until } from "../e2e/lib.mjs";
 import { HttpConnection, outcome, sqsRequest } from "../e2e/pull.mjs";
@@ -13,7 +14,9 @@ import { processorUs, residentKiB } from "../e2e/usage.mjs";
 import { Work, clients } from "./clients.mjs";
 
 const text = { type: "string" };
-const { values: options } = parseArgs({ options: { short: { type: "boolean" }, only: text, clients: text, rounds: text, size: text, durability: text } });
+const { values: options } = parseArgs({ options: { short: { type: "boolean" }, only: text, clients: text, rounds: text, size: text, durability: text, curve: text } });
+// What clients choose unless their machine says otherwise. OpenSSL keeps the keys of the handshake, and those of P-384 are larger.
+tls.DEFAULT_ECDH_CURVE = options.curve ?? "X25519";
 const SCALE = options.short ? 0.1 : 1;
 const ROUNDS = Number(options.rounds ?? (options.short ? 1 : 3));
 const IN_FLIGHT = 1000; // messages of all connections together
