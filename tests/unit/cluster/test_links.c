@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "rig.h"
 
+#include <netinet/tcp.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -292,9 +293,10 @@ START_TEST(a_full_queue_drops_whole_frames_only)
     start_all();
     rig.nodes[2].frame_cb = count_frame;
     rig.nodes[2].ctx = &t;
-    /* Without the loop running nothing is read: 200 MiB do not fit. All frames share
-     * their bytes, so that this takes no time in which a socket that does not move
-     * would be given up. */
+    /* Without the loop running nothing is read: 200 MiB do not fit. However long that
+     * takes, the kernel is not to give up the socket that does not move. */
+    for (int fd = 0; fd < 256; fd++)
+        (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &(int){0}, sizeof(int));
     uint8_t number[8];
     struct blob *rest = blob_new((1u << 20) - sizeof number);
     memset(rest->data, 0x5a, rest->size);

@@ -11,7 +11,7 @@
 
 #define RIG_QUEUE    7
 #define RIG_CLOSED   8192
-#define RIG_WAIT_MS  10000
+#define RIG_WAIT_MS  60000
 #define RIG_KEY_BYTE 0x42 /* of which its relay key is made */
 
 struct rig_closed {

@@ -190,6 +190,9 @@ START_TEST(the_largest_goes_when_too_much_is_unread)
     open_with((struct net_memory){.unread_bytes = MIB});
     uint64_t large_conn = subscribe(&large, "");
     uint64_t small_conn = subscribe(&small, "");
+    /* Who stands still goes before who is large: so the large one stands still first. */
+    rig_deliver_body(&rig, &large_conn, 1, MIB, false);
+    AWAIT(rig_counts(&rig).unread_bytes > 0);
     for (int i = 0; i < 40; i++)
         rig_deliver_body(&rig, &small_conn, 1, 40000, false);
     for (int i = 0; i < 1000 && rig_counts(&rig).dropped_slow_total == 0; i++)
@@ -429,6 +432,14 @@ START_TEST(what_a_conversion_adds_is_not_held_against_the_reader)
 }
 END_TEST
 
+static void *
+read_nuls(void *client)
+{
+    ck_assert_uint_gt(client_read(client).payload.size, 6 * 200000);
+    return NULL;
+}
+
+/* Each reader has a thread: one that waited for its turn would be taken for deaf. */
 START_TEST(conversions_wait_for_room_and_who_does_not_read_gives_way)
 {
     enum { COUNT = 16 };
@@ -438,10 +449,13 @@ START_TEST(conversions_wait_for_room_and_who_does_not_read_gives_way)
     open_with((struct net_memory){.unread_bytes = 12 * MIB});
     for (int i = 0; i < COUNT; i++)
         conns[i] = subscribe(&clients[i], "");
+    pthread_t readers[COUNT];
+    for (int i = deaf; i < COUNT; i++)
+        ck_assert_int_eq(pthread_create(&readers[i], NULL, read_nuls, &clients[i]), 0);
     for (int i = 0; i < COUNT; i++)
         deliver_nuls(conns[i], 200000);
     for (int i = deaf; i < COUNT; i++)
-        ck_assert_uint_gt(client_read(&clients[i]).payload.size, 6 * 200000);
+        pthread_join(readers[i], NULL);
     for (int i = 0; i < COUNT; i++)
         client_free(&clients[i]);
     close_all();
