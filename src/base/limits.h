@@ -88,6 +88,10 @@
 #define LIMIT_ENTRY_CLOSE_BYTES (256u << 10)
 #define LIMIT_ENTRY_BYTES       (8u << 20) /* hard: one message is at most six MiB */
 #define LIMIT_QUEUES            10000
+#define LIMIT_SUBSCRIPTIONS     2000 /* of one topic */
+#define LIMIT_KIND_BYTES        64   /* the labels of a topic's message */
+#define LIMIT_PATH_BYTES        255
+#define LIMIT_KINDS_BYTES       255 /* all kinds of a filter, with their commas */
 #define LIMIT_QUEUE_NAME_BYTES  120
 #define LIMIT_HOST_LABEL_BYTES  63          /* of a queue's name in a host name */
 #define LIMIT_PASS_ON_BYTES     (64u << 20) /* durability 0, at a planned hand-over */

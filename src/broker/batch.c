@@ -10,6 +10,7 @@
 #include <string.h>
 
 #define RING_FIRST   16
+#define COPY_BYTES   512 /* so a turn makes about 16,000 copies at most */
 #define JOURNAL_KEY  ((uint64_t)1 << 63)
 #define OPEN_MOST_MS 1000 /* ids of a batch stay near its stamp (LIMIT_ID_AHEAD_MS) */
 
@@ -54,7 +55,7 @@ batches_drop(struct batches *s)
     s->open++; /* what was open will not be committed under its number */
     s->first = s->to_submit = s->to_take = s->open;
     *batch_flight(s, s->open) = (struct flight){0}; /* that of an older batch */
-    s->closed_bytes = 0;
+    s->closed_bytes = s->copies = 0;
     bytes_clear(&s->bytes);
 }
 
@@ -100,7 +101,8 @@ begin(struct broker *b, bool is_sync, bool must_close)
 {
     struct batches *s = &b->batches;
     struct flight *flight = batch_flight(s, s->open);
-    if (s->bytes.size > 0 && (must_close || (is_sync && !flight->is_sync))) {
+    if (s->bytes.size > 0 &&
+        ((must_close && s->pins == 0) || (is_sync && !flight->is_sync))) {
         close_open(b);
         flight = batch_flight(s, s->open);
     }
@@ -140,6 +142,20 @@ batch_begin_now(struct broker *b, bool is_sync)
 }
 
 void
+batch_pin(struct broker *b)
+{
+    batch_begin_now(b, true);
+    b->batches.pins++;
+}
+
+void
+batch_unpin(struct broker *b)
+{
+    assert(b->batches.pins > 0);
+    b->batches.pins--;
+}
+
+struct slice
 batch_add(struct broker *b, struct part *part, const struct record *record)
 {
     struct batches *s = &b->batches;
@@ -151,11 +167,12 @@ batch_add(struct broker *b, struct part *part, const struct record *record)
     assert(bytes->size <= LIMIT_ENTRY_BYTES);
     if (part != NULL)
         part->written += bytes->size - before;
-    if (record->type == RECORD_ACK || record->type == RECORD_NACK)
-        return;
-    flight->is_urgent = true;
-    if (flight->is_sync)
-        s->company_ms = b->clock.mono_ms;
+    if (record->type != RECORD_ACK && record->type != RECORD_NACK) {
+        flight->is_urgent = true;
+        if (flight->is_sync)
+            s->company_ms = b->clock.mono_ms;
+    }
+    return slice_of(bytes->data + before, bytes->size - before);
 }
 
 /* A whole struct record is large; only what its type reads is set. */
@@ -250,6 +267,7 @@ broker_take_batch(struct broker *b, uint64_t now_ms, struct batch *ret_batch)
         .is_sync = flight->is_sync,
     };
     s->closed_bytes -= flight->entry->size;
+    s->copies = 0;
     flight->entry = NULL;
     s->to_take++;
     return true;
@@ -311,5 +329,6 @@ broker_committed_batch(const struct broker *b)
 size_t
 broker_open_bytes(const struct broker *b)
 {
-    return b->batches.closed_bytes + b->batches.bytes.size;
+    return b->batches.closed_bytes + b->batches.bytes.size +
+           b->batches.copies * COPY_BYTES;
 }

@@ -47,6 +47,8 @@ struct batches {
     uint64_t open;
     struct bytes bytes;    /* the open batch's entry; empty: it has no record */
     size_t closed_bytes;   /* in entries not taken */
+    size_t copies;         /* that topics have made since the last one was taken */
+    uint32_t pins;         /* batch_pin() */
     uint64_t committed_ms; /* stamp of the last committed batch */
     /* Monotonic. */
     uint64_t hold_until_ms; /* the open batch, while it is not urgent */
@@ -63,8 +65,13 @@ void batches_drop(struct batches *s);
 uint64_t batch_begin(struct broker *b, bool is_sync);
 /* The same, with a stamp of this turn: for records that take their time from it. */
 uint64_t batch_begin_now(struct broker *b, bool is_sync);
-/* part: whose bytes it counts for; NULL = nobody's. */
-void batch_add(struct broker *b, struct part *part, const struct record *record);
+/* The few small records between these two are in one entry, synced and of this turn. */
+void batch_pin(struct broker *b);
+void batch_unpin(struct broker *b);
+/* part: whose bytes it counts for; NULL = nobody's. Gives those bytes, which are good
+ * until the next call here. */
+struct slice
+batch_add(struct broker *b, struct part *part, const struct record *record);
 /* Records of one message or session. */
 void batch_add_message(struct broker *b,
                        struct part *part,

@@ -182,6 +182,9 @@ fire(struct broker *b, struct timer *timer)
         if (!expiry_delete_unused(b, timer->owner))
             expiry_step(b, timer->owner);
         break;
+    case TIMER_CATCH_UP:
+        feeder_catch_up(b, timer->owner);
+        break;
     case TIMER_POLL:
         poll_end(b, timer->owner);
         break;
@@ -224,6 +227,12 @@ void
 broker_set_room(struct broker *b, bool has_room)
 {
     b->is_full = !has_room;
+}
+
+void
+broker_set_quiet(struct broker *b, bool is_quiet)
+{
+    b->is_quiet = is_quiet;
 }
 
 void

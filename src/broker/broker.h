@@ -74,6 +74,9 @@ void broker_set_room(struct broker *b, bool has_room);
 /* Is there memory? If not, all messages are refused (FAILURE_NO_MEMORY), those of copy
  * queues too. The same happens to those that would be kept beyond messages_bytes. */
 void broker_set_memory(struct broker *b, bool has_room);
+/* While it is quiet, runs and subscriptions that catch up make no step: several of them
+ * would never leave the moment without an entry in flight that an image needs. */
+void broker_set_quiet(struct broker *b, bool is_quiet);
 /* Monotonic ms of the next thing to do; UINT64_MAX when there is none. */
 uint64_t broker_deadline(const struct broker *b);
 /* A request or signal from a network thread; takes it. */
@@ -101,12 +104,14 @@ enum status broker_create_queue(struct broker *b,
 /* What queues that clients make (parcel/call.h) have, unless they say otherwise. Those
  * of the standard tier on the smallest machine until this is called. */
 void broker_set_queue_settings(struct broker *b, const uint64_t *settings);
-/* Its connections are closed. ST_NOTFOUND, ST_NOTLEADER. */
+/* Its connections are closed; a subscription takes its NAME.dlq along. ST_NOTFOUND,
+ * ST_NOTLEADER, ST_CONFLICT (it is such a NAME.dlq, or a topic that has subscriptions). */
 enum status
 broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch) MUST_USE;
 /* The same for a login, for settings (read-only ones too; ST_RANGE: a value outside its
  * range; ST_VERSION: the cluster's level is too low; ST_EXISTS: the key mode changes only
- * while the queue is empty) and for a dead letter that goes back among the waiting ones
+ * while the queue is empty; ST_CONFLICT: a subscription's dead-letters-to never does)
+ * and for a dead letter that goes back among the waiting ones
  * with its id (ST_NOTFOUND: no such queue, or no such message in its DLQ; ST_CORRUPT:
  * its body is damaged; ST_FULL: no room). */
 enum status broker_set_login(struct broker *b,
@@ -164,8 +169,8 @@ bool broker_is_settled(const struct broker *b);
 /* The highest batch number that is committed. Numbers go on over terms, and those that
  * a lost term dropped are passed over: ask only about batches of the present term. */
 uint64_t broker_committed_batch(const struct broker *b);
-/* Bytes in batches that were not yet taken: the caller stops handing in requests above
- * LIMIT_ENTRY_BYTES. */
+/* Bytes in batches that were not yet taken, and some for each copy that a topic has made
+ * in them: the caller stops handing in requests above LIMIT_ENTRY_BYTES. */
 size_t broker_open_bytes(const struct broker *b);
 
 /* --- Effects --- */

@@ -50,8 +50,8 @@ call_handle(struct broker *b, struct call *call)
     }
     const struct queue *q =
         state_queue_by_name(b->state, slice_of(call->queue, call->queue_size));
-    if (q == NULL) {
-        call_refuse(b, call, FAILURE_NO_QUEUE);
+    if (q == NULL || (q->topic != NULL && call->verb != CALL_SEND)) {
+        call_refuse(b, call, q == NULL ? FAILURE_NO_QUEUE : FAILURE_IS_TOPIC);
         return;
     }
     part_of(q)->used_ms = b->clock.time_ms;

@@ -29,6 +29,8 @@ code_of(enum status status)
         return FAILURE_LEVEL;
     case ST_FULL:
         return FAILURE_NO_ROOM;
+    case ST_CONFLICT:
+        return FAILURE_IN_USE;
     case ST_RANGE:
     case ST_EXISTS:
     case ST_INVALID:
@@ -40,7 +42,6 @@ code_of(enum status status)
     case ST_TIMEOUT:
     case ST_DENIED:
     case ST_CORRUPT:
-    case ST_CONFLICT:
     case ST_IO:
         break;
     }
@@ -66,7 +67,8 @@ add_target(const struct broker *b, struct call *call)
         name.size == 0 ? NULL : state_queue_by_name(b->state, name);
     if (!call->has_dead_letters_to)
         return true;
-    if (name.size > 0 && (target == NULL || slice_equal(name, queue_name(call))))
+    if (name.size > 0 && (target == NULL || target->topic != NULL ||
+                          slice_equal(name, queue_name(call))))
         return false;
     for (unsigned i = 0; i < call->setting_count; i++)
         if (call->settings[i].id == SETTING_DEAD_LETTERS_TO)

@@ -81,5 +81,5 @@ call_send(struct broker *b, struct part *part, struct call *call)
         tag = rests_on > tag ? rests_on : tag;
     }
     call_answer(b, call, tag == TAG_NONE ? batch_read_tag(b) : tag);
-    dispatch(b, part);
+    publish_dispatch(b, part);
 }

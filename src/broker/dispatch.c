@@ -212,12 +212,6 @@ take(struct broker *b, struct part *part, struct message *m, struct seat *seat)
     seat_update(b, seat);
 }
 
-static bool
-is_wanted(const struct part *part)
-{
-    return part->room.count > 0 || !list_is_empty(&part->polls);
-}
-
 /* Sessions and polls take turns. */
 static void
 give_next(struct broker *b, struct part *part, struct message *m)
@@ -258,7 +252,7 @@ dispatch(struct broker *b, struct part *part)
         expiry_hurry(b, part);
         return;
     }
-    while (is_wanted(part) &&
+    while (part_is_wanted(part) &&
            (m = waiting_ready(part->queue, b->clock.time_ms)) != NULL) {
         if (b->assigns_left == 0) {
             dispatch_soon(b, part);

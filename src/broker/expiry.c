@@ -4,6 +4,7 @@
 #include "base/limits.h"
 #include "broker/admin.h"
 #include "broker/dispatch.h"
+#include "broker/fanout.h"
 #include "broker/inside.h"
 #include "broker/operate.h"
 #include "queue/dedup.h"
@@ -221,6 +222,8 @@ expire_dedups(struct broker *b, struct part *part)
 void
 expiry_step(struct broker *b, struct part *part)
 {
+    if (part->queue->topic != NULL)
+        fanout_trim(b, part);
     bool is_done = expire_dedups(b, part);
     is_done = expire_alive(b, part) && is_done;
     /* Two walks, one after the other: side by side they might never end together. */

@@ -5,6 +5,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/admin.c src/broker/admin.h \
 	src/broker/admin_bulk.c src/broker/admin_bulk.h \
 	src/broker/admin_read.c src/broker/admin_read.h \
+	src/broker/archive.h \
 	src/broker/batch.c src/broker/batch.h \
 	src/broker/broker.c src/broker/broker.h \
 	src/broker/bulk.c \
@@ -23,6 +24,8 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/dispatch.c src/broker/dispatch.h \
 	src/broker/effects.c src/broker/effects.h \
 	src/broker/expiry.c src/broker/expiry.h \
+	src/broker/fanout.c src/broker/fanout.h \
+	src/broker/feeder.c src/broker/feeder.h \
 	src/broker/inside.h \
 	src/broker/lease.c src/broker/lease.h \
 	src/broker/link.c src/broker/link.h \
@@ -36,4 +39,5 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/settle.c src/broker/settle.h \
 	src/broker/stats.c src/broker/stats.h \
 	src/broker/story.c src/broker/story.h \
-	src/broker/timer.c src/broker/timer.h
+	src/broker/timer.c src/broker/timer.h \
+	src/broker/topics.c src/broker/topics.h

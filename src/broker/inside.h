@@ -24,7 +24,9 @@
 #include "broker/batch.h"
 #include "broker/broker.h"
 #include "broker/clock.h"
+#include "broker/feeder.h"
 #include "broker/timer.h"
+#include "queue/dedup.h"
 #include "queue/waiting.h"
 
 #define QUEUE_TYPE_COUNT 2
@@ -35,7 +37,10 @@
 #define TURN_RELEASE     4096 /* messages given back by sessions that end, in all queues */
 #define TURN_EXPIRED     2048 /* messages that expire one by one */
 #define TURN_LEASES      1024 /* leases that end, in all queues */
+#define TURN_SHED        256  /* segments of archives */
 #define TURN_ROWS        256  /* of statistics */
+
+#define DAY_MS UINT64_C(86400000)
 
 #define MARK_DELAYED UINT64_MAX /* sent_mark of a message whose delay has not ended */
 
@@ -58,6 +63,7 @@ struct part {
     struct list_node in_dirty;    /* linked: there may be something to dispatch */
     struct timer timers[PART_TIMERS];
     struct runner *runners[RUN_KINDS]; /* or NULL */
+    struct feeder feeder;              /* of a subscription that catches up */
     uint64_t logged_in[QUEUE_TYPE_COUNT][ROLE_COUNT];
     uint64_t tasks;       /* the sum of these */
     uint64_t taken_bytes; /* of its clients */
@@ -138,6 +144,7 @@ struct broker {
     uint8_t has_ipv4;
     bool is_leading;
     bool is_held;
+    bool is_quiet;          /* broker_set_quiet() */
     bool is_full;           /* broker_set_room() */
     bool is_memory_short;   /* broker_set_memory() */
     uint64_t messages_most; /* bytes, of all queues */
@@ -147,7 +154,24 @@ struct broker {
     uint64_t released;     /* this turn: messages of sessions that ended */
     uint64_t links;
     uint64_t taken_bytes; /* of all parts */
+    struct reading readings[ARCHIVE_READS];
+    uint64_t reads; /* the id of the last one */
 };
+
+/* By all queues. */
+static inline uint64_t
+broker_kept_bytes(const struct broker *b)
+{
+    return b->state->messages_bytes + b->state->shared_bytes + b->taken_bytes +
+           b->state->dedups * DEDUP_COST_BYTES;
+}
+
+/* Somebody would take a message. */
+static inline bool
+part_is_wanted(const struct part *part)
+{
+    return part->room.count > 0 || !list_is_empty(&part->polls);
+}
 
 static inline struct part *
 part_of(const struct queue *q)

@@ -64,6 +64,9 @@ link_attach(struct broker *b, struct request *login)
 {
     struct part *part = NULL;
     unsigned code = find_part(b, &login->login->link, &part);
+    if (code == 0 && login->login->role == ROLE_SUBSCRIBER &&
+        part->queue->topic != NULL)
+        code = FAILURE_IS_TOPIC;
     if (code != 0) {
         reply_refuse(b, NULL, login, code, batch_read_tag(b));
         return;

@@ -93,6 +93,8 @@ check(struct broker *b, struct client *c, const struct request *r)
         if (login->has_capacity ? login->capacity < 1 || login->capacity > most
                                 : !login->has_session)
             return FAILURE_CAPACITY;
+        if (c->part->queue->topic != NULL)
+            return FAILURE_IS_TOPIC;
     }
     if (c->role == ROLE_PUBLISHER && login->publish.body != NULL)
         return publish_check(b, c->part, c->type, &login->publish);

@@ -15,6 +15,8 @@
 #include "broker/part.h"
 #include "broker/session.h"
 #include "queue/level.h"
+#include "queue/subscription.h"
+#include "queue/topic.h"
 
 #include <assert.h>
 #include <string.h>
@@ -86,11 +88,9 @@ broker_raise_level(struct broker *b, uint32_t level, uint64_t *ret_batch)
 }
 
 enum status
-broker_create_queue(struct broker *b,
-                    const struct queue_spec *spec,
-                    uint64_t *ret_batch)
+operate_check_queue(const struct broker *b, const struct queue_spec *spec)
 {
-    struct state *s = b->state;
+    const struct state *s = b->state;
     if (!b->is_leading)
         return ST_NOTLEADER;
     enum status status = check_name(spec->name, s->level);
@@ -102,8 +102,13 @@ broker_create_queue(struct broker *b,
         return ST_RANGE;
     if (settings_level(spec->settings) > s->level)
         return ST_VERSION;
-    if (b->is_full)
-        return ST_FULL;
+    return b->is_full ? ST_FULL : ST_OK;
+}
+
+struct queue *
+operate_create_queue(struct broker *b, const struct queue_spec *spec)
+{
+    struct state *s = b->state;
     struct record record;
     record.type = RECORD_QUEUE_CREATE;
     record.queue = s->next_queue;
@@ -113,23 +118,38 @@ broker_create_queue(struct broker *b,
     record.create.named = settings_named(s->level);
     memcpy(record.create.logins, spec->logins, sizeof spec->logins);
     batch_begin_now(b, true); /* created_ms is the stamp */
-    *ret_batch = operate_decide(b, &record);
-    part_new(b, state_queue(s, record.queue));
-    return ST_OK;
+    operate_decide(b, &record);
+    return part_new(b, state_queue(s, record.queue))->queue;
 }
 
 enum status
-broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch)
+broker_create_queue(struct broker *b,
+                    const struct queue_spec *spec,
+                    uint64_t *ret_batch)
 {
-    struct queue *q = NULL;
-    enum status st = part_led_queue(b, name, &q);
-    if (st != ST_OK)
-        return st;
+    enum status status = operate_check_queue(b, spec);
+    if (status != ST_OK)
+        return status;
+    operate_create_queue(b, spec);
+    *ret_batch = batch_open_number(b);
+    return ST_OK;
+}
+
+/* The NAME.dlq of a subscription; NULL for others. */
+static struct queue *
+dlq_of(const struct broker *b, const struct queue *q)
+{
+    return q->subscription == NULL ? NULL : queue_dead_target(b->state, q);
+}
+
+/* The batch is pinned. */
+static void
+delete_queue(struct broker *b, struct queue *q)
+{
     struct part *part = part_of(q);
     struct record record;
     record.type = RECORD_QUEUE_DELETE;
     record.queue = q->number;
-    batch_begin(b, true);
     uint64_t number = batch_open_number(b);
     polls_refuse(b, part, FAILURE_NO_QUEUE);
     purge_refuse(b, part, FAILURE_NO_QUEUE);
@@ -140,8 +160,27 @@ broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch)
         client_free(b, c);
     }
     part_free(b, part);
-    *ret_batch = operate_decide(b, &record);
-    assert(*ret_batch == number);
+    operate_decide(b, &record);
+    assert(batch_open_number(b) == number);
+}
+
+enum status
+broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch)
+{
+    struct queue *q = NULL;
+    enum status st = part_led_queue(b, name, &q);
+    if (st != ST_OK)
+        return st;
+    if (subscription_of_dlq(b->state, q) != NULL ||
+        (q->topic != NULL && q->topic->subscription_count > 0))
+        return ST_CONFLICT;
+    struct queue *dlq = dlq_of(b, q);
+    batch_pin(b);
+    delete_queue(b, q);
+    if (dlq != NULL)
+        delete_queue(b, dlq);
+    batch_unpin(b);
+    *ret_batch = batch_open_number(b);
     return ST_OK;
 }
 
@@ -161,8 +200,33 @@ broker_set_login(struct broker *b,
     record.type = RECORD_LOGIN_SET;
     record.queue = q->number;
     record.login = *set;
+    batch_pin(b);
     *ret_batch = operate_decide(b, &record);
+    if (set->role == ROLE_ADMIN &&
+        dlq_of(b, q) != NULL) { /* the same login is good there */
+        record.queue = dlq_of(b, q)->number;
+        operate_decide(b, &record);
+    }
+    batch_unpin(b);
     return ST_OK;
+}
+
+/* A subscription's dlq-retention-secs is the retention of its NAME.dlq. */
+static void
+pass_on_retention(struct broker *b, const struct queue *q)
+{
+    const struct queue *dlq = dlq_of(b, q);
+    uint64_t secs = q->settings[SETTING_DLQ_RETENTION_SECS];
+    if (dlq == NULL || dlq->settings[SETTING_RETENTION_SECS] == secs)
+        return;
+    struct record record = {
+        .type = RECORD_SETTINGS_SET,
+        .queue = dlq->number,
+        .settings = {2,
+                     {{SETTING_RETENTION_SECS, secs},
+                      {SETTING_DLQ_RETENTION_SECS, secs}}},
+    };
+    operate_decide(b, &record);
 }
 
 enum status
@@ -184,12 +248,18 @@ broker_set_settings(struct broker *b,
         if (set->items[i].id == SETTING_KEY_MODE && q->counts.messages > 0 &&
             set->items[i].value != q->settings[SETTING_KEY_MODE])
             return ST_EXISTS;
+        if (set->items[i].id == SETTING_DEAD_LETTERS_TO && q->subscription != NULL &&
+            set->items[i].value != q->settings[SETTING_DEAD_LETTERS_TO])
+            return ST_CONFLICT;
     }
     struct record record;
     record.type = RECORD_SETTINGS_SET;
     record.queue = q->number;
     record.settings = *set;
+    batch_pin(b);
     *ret_batch = operate_decide(b, &record);
+    pass_on_retention(b, q);
+    batch_unpin(b);
     admin_settings_changed(b, part_of(q));
     dispatch(b, part_of(q)); /* a greater key-limit frees messages */
     return ST_OK;

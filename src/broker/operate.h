@@ -8,6 +8,7 @@
 
 struct broker;
 struct part;
+struct queue_spec;
 
 /* Which messages of a queue: of those past after and up to last, by id, the ones that
  * fit. All zero but places: all of them there. */
@@ -57,6 +58,10 @@ enum status broker_ask(struct broker *b, struct slice name, struct request *r) M
 /* Applies and adds a record about queues, logins, settings or access keys; returns its
  * batch. For src/broker. */
 uint64_t operate_decide(struct broker *b, const struct record *record);
+/* The two halves of broker_create_queue(). For src/broker. */
+enum status operate_check_queue(const struct broker *b,
+                                const struct queue_spec *spec) MUST_USE;
+struct queue *operate_create_queue(struct broker *b, const struct queue_spec *spec);
 
 /* Whether a queue of that name can be reached by a host name. Older programs know only
  * such names. */

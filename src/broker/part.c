@@ -76,6 +76,10 @@ part_new(struct broker *b, struct queue *q)
     leases_schedule(b, part);
     expiry_schedule(b, part);
     runners_begin(b, part);
+    part->feeder =
+        (struct feeder){.part = part, .timer = &part->timers[TIMER_CATCH_UP]};
+    if (q->subscription != NULL)
+        timer_set(b, part->feeder.timer, 0);
     stats_begin(b, part);
     return part;
 }
@@ -88,6 +92,7 @@ part_free(struct broker *b, struct part *part)
     polls_drop(b, part);
     purge_drop(part);
     runners_drop(b, part);
+    feeder_fini(&part->feeder);
     delays_end(b, part);
     for (struct tree_node *n = tree_first(&q->line); n != NULL; n = tree_next(n)) {
         struct session *x = CONTAINER_OF(n, struct session, in_line);

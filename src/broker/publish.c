@@ -9,6 +9,7 @@
 #include "broker/delay.h"
 #include "broker/dispatch.h"
 #include "broker/effects.h"
+#include "broker/fanout.h"
 #include "broker/inside.h"
 #include "queue/dedup.h"
 #include "queue/level.h"
@@ -17,18 +18,9 @@
 
 #define ID_MARGIN_MS    200
 #define CLOCK_AFTER_MS  (LIMIT_ID_AHEAD_MS / 2)
-#define COST_EXTRA      256 /* as message_cost_bytes() */
 /* An entry takes it after others; only a setting beyond its range lets more come here.
  */
 #define BODY_MOST_BYTES (LIMIT_ENTRY_BYTES - LIMIT_ENTRY_CLOSE_BYTES - 4096)
-
-/* By all queues. */
-static uint64_t
-kept_bytes(const struct broker *b)
-{
-    return b->state->messages_bytes + b->taken_bytes +
-           b->state->dedups * DEDUP_COST_BYTES;
-}
 
 /* Protocols refuse with a code of their own what clients get wrong; but the state, which
  * asserts the same, is not to rest on that. */
@@ -66,7 +58,7 @@ publish_check(const struct broker *b,
         return 0; /* it needs no room */
     if (q->counts.messages >= q->settings[SETTING_MAX_MESSAGES])
         return FAILURE_QUEUE_FULL;
-    uint64_t cost = (uint64_t)publish->body->size + COST_EXTRA;
+    uint64_t cost = (uint64_t)publish->body->size + MESSAGE_COST_BYTES;
     if (q->counts.memory_bytes + part->taken_bytes + cost >
         q->settings[SETTING_MAX_MESSAGES_MEMORY])
         return FAILURE_QUEUE_MEMORY;
@@ -77,8 +69,10 @@ publish_check(const struct broker *b,
         return FAILURE_LEVEL;
     if (!is_sound(publish))
         return FAILURE_INTERNAL;
-    if (b->is_memory_short || kept_bytes(b) + cost > b->messages_most)
+    if (b->is_memory_short || broker_kept_bytes(b) + cost > b->messages_most)
         return FAILURE_NO_MEMORY;
+    if (q->topic != NULL)
+        return fanout_check(b, part, publish);
     return b->is_full && publish->fields.durability > 0 ? FAILURE_NO_ROOM : 0;
 }
 
@@ -113,6 +107,7 @@ publish_message(struct broker *b,
 {
     struct queue *q = part->queue;
     struct blob *body = publish->body;
+    struct labels labels = publish_labels(publish);
     publish->body = NULL;
     const struct message_fields *f = &publish->fields;
     uint32_t body_size = body->size - f->key_size - f->attributes_size;
@@ -130,6 +125,12 @@ publish_message(struct broker *b,
     record.dedup = dedup;
     q->totals.received++;
     q->totals.received_bytes += body_size;
+    if (q->topic != NULL) {
+        fanout_publish(b, part, &record, &labels);
+        blob_put(body);
+        *ret_tag = batch_open_number(b);
+        return record.id;
+    }
     struct message *m;
     if (f->durability > 0) {
         batch_begin(b, f->durability == 2);
@@ -142,6 +143,15 @@ publish_message(struct broker *b,
     }
     delay_message_waits(b, part, m);
     return record.id;
+}
+
+void
+publish_dispatch(struct broker *b, struct part *part)
+{
+    if (part->queue->topic != NULL)
+        dispatch_dirty(b);
+    else
+        dispatch(b, part);
 }
 
 void
@@ -163,7 +173,7 @@ publish_accept(struct broker *b,
     uint64_t tag;
     struct uuid id = publish_message(b, c->part, publish, publish_dedup(publish), &tag);
     reply_id(b, c, r, &id, tag);
-    dispatch(b, c->part);
+    publish_dispatch(b, c->part);
 }
 
 void

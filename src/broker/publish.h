@@ -22,6 +22,8 @@ struct uuid publish_message(struct broker *b,
                             struct publish_fields *publish,
                             struct slice dedup,
                             uint64_t *ret_tag);
+/* Hands out what was published to that queue or topic. */
+void publish_dispatch(struct broker *b, struct part *part);
 /* A request whose fields were checked: publishes, replies, hands out. */
 void publish_accept(struct broker *b,
                     struct client *c,

@@ -1,4 +1,5 @@
-/* Runners: each goes through its queue's messages by id, the oldest first.
+/* Runners: each goes through its queue's messages by id, the oldest first; that of a
+ * replay goes through the archive, with a feeder (broker/feeder.h).
  *
  * A step is made when the one before is committed, so a run never fills the log faster
  * than the cluster writes it. With a rate, a step waits for its share of time before it
@@ -10,6 +11,8 @@
 #include "broker/dispatch.h"
 #include "broker/inside.h"
 #include "queue/level.h"
+#include "queue/subscription.h"
+#include "queue/topic.h"
 
 #include <assert.h>
 #include <string.h>
@@ -26,12 +29,14 @@ struct runner {
     uint64_t batch;    /* of its last step */
     uint64_t going_ms; /* when it got on last */
     bool has_strays;   /* it passed over messages that have nowhere to go */
+    struct feeder feeder;
 };
 
 /* What a step has done so far. */
 struct step {
     struct bytes moves;
     uint32_t moved;
+    uint32_t most;
     uint64_t stamp_ms;
     unsigned no_room; /* the failure at which it stopped, or 0 */
 };
@@ -60,6 +65,8 @@ runner_new(struct broker *b, struct part *part, const struct queue_run *run)
     runner->timer.owner = runner;
     runner->part = part;
     runner->kind = run->kind;
+    runner->feeder = (struct feeder){
+        .part = part, .timer = &runner->timer, .going_ms = b->clock.time_ms};
     runner->going_ms = b->clock.time_ms;
     timer_set(b, &runner->timer, b->clock.time_ms + share_ms(run, step_messages(run)));
 }
@@ -70,6 +77,7 @@ runner_free(struct broker *b, struct runner *runner)
     if (runner == NULL)
         return;
     timer_cancel(b, &runner->timer);
+    feeder_fini(&runner->feeder);
     runner->part->runners[runner->kind] = NULL;
     mem_free(runner);
 }
@@ -91,7 +99,7 @@ runners_drop(struct broker *b, struct part *part)
         runner_free(b, part->runners[kind]);
 }
 
-/* --- Start and end --- */
+/* --- End --- */
 
 static void
 decide(struct broker *b, struct part *part, const struct queue_run *run)
@@ -113,47 +121,11 @@ end(struct broker *b, struct runner *runner, enum run_state state, unsigned fail
     run.state = state;
     run.failure = (uint16_t)failure;
     run.ended_ms = b->clock.time_ms;
+    if (state == RUN_FINISHED && run_is_replay(run.kind))
+        run.total = run.moved;
     q->totals.runs_failed += state == RUN_FAILED;
     decide(b, runner->part, &run);
     runner_free(b, runner);
-}
-
-unsigned
-broker_start_run(struct broker *b, const struct queue *q, const struct run_spec *spec)
-{
-    assert(b->is_leading && spec->key.size <= LIMIT_KEY_BYTES);
-    struct part *part = part_of(q);
-    const struct queue *target =
-        spec->target.size == 0 ? NULL : state_queue_by_name(b->state, spec->target);
-    if (b->state->level < HF_LEVEL_RUNS)
-        return FAILURE_LEVEL;
-    if (spec->target.size > 0 && (target == NULL || target == q))
-        return FAILURE_NO_TARGET;
-    if (run_running(q, spec->kind) != NULL)
-        return FAILURE_RUNS;
-    if (b->is_full)
-        return FAILURE_NO_ROOM;
-    struct queue_run run = {
-        .id = clock_session_id(&b->clock),
-        .kind = spec->kind,
-        .state = RUN_RUNNING,
-        .rate = spec->rate,
-        .started_ms = b->clock.time_ms,
-        .total = spec->kind == RUN_REDRIVE ? q->counts.dead
-                                           : q->waiting.count - part->delayed,
-        .before_ms = spec->before_ms != 0 ? spec->before_ms : b->clock.time_ms + 1,
-        .reasons = spec->reasons,
-        .key_size = (uint8_t)spec->key.size,
-    };
-    if (spec->key.size > 0)
-        memcpy(run.key, spec->key.data, spec->key.size);
-    if (target != NULL) {
-        run.target = target->number;
-        memcpy(run.target_name, target->name, sizeof run.target_name);
-    }
-    decide(b, part, &run);
-    runner_new(b, part, &run);
-    return 0;
 }
 
 unsigned
@@ -165,6 +137,14 @@ broker_cancel_run(struct broker *b, const struct queue *q, const struct uuid *id
         return FAILURE_NO_RUN;
     end(b, part_of(q)->runners[run->kind], RUN_CANCELLED, 0);
     return 0;
+}
+
+void
+runners_cancel(struct broker *b, struct part *part)
+{
+    for (enum run_kind kind = 0; kind < RUN_KINDS; kind++)
+        if (part->runners[kind] != NULL)
+            end(b, part->runners[kind], RUN_CANCELLED, 0);
 }
 
 /* --- Steps --- */
@@ -201,16 +181,19 @@ walk(struct broker *b,
      struct step *step)
 {
     const struct queue *q = runner->part->queue;
-    const struct tree *ids = run->kind == RUN_REDRIVE ? &q->dead : &q->messages;
+    const struct queue *from = run_source(b->state, q, run->kind);
+    const struct tree *ids =
+        run->kind == RUN_REDRIVE && from == q ? &q->dead : &from->messages;
     struct tree_node *next = message_ids_lower(ids, &runner->seen, true);
     for (int looked = 0; next != NULL && looked < LIMIT_SWEEP_MESSAGES; looked++) {
         struct message *m = CONTAINER_OF(next, struct message, in_ids);
-        bool is_taken = run_takes(run, m) && !message_is_expired(m, b->clock.time_ms);
+        bool is_taken = run_takes(run, m) && !message_is_expired(m, b->clock.time_ms) &&
+                        (from == q || m->given.origin == q->number);
         struct queue *to = is_taken ? run_destination(b->state, run, m) : NULL;
         next = tree_next(next);
         if (to != NULL) {
             step->no_room = check_room(b, m, to);
-            if (step->no_room != 0 || step->moved == step_messages(run))
+            if (step->no_room != 0 || step->moved == step->most)
                 return false;
             move(b, m, to, step);
         }
@@ -240,14 +223,31 @@ add_step(struct broker *b,
     dispatch_soon(b, runner->part); /* what left may have held its key back */
 }
 
+static void
+replay_step(struct broker *b, struct runner *runner, const struct queue_run *running)
+{
+    const struct queue_run run = *running; /* the step makes a new list */
+    struct feed_result result = feeder_replay(
+        b, &runner->feeder, &run, run.rate == 0 ? UINT32_MAX : step_messages(&run));
+    if (result.is_done)
+        end(b, runner, result.failure == 0 ? RUN_FINISHED : RUN_FAILED, result.failure);
+    else
+        timer_set(b, &runner->timer,
+                  b->clock.time_ms + result.pause_ms + share_ms(&run, result.count));
+}
+
 void
 runner_step(struct broker *b, struct runner *runner)
 {
     const struct queue_run *run = run_running(runner->part->queue, runner->kind);
     uint64_t now_ms = b->clock.time_ms;
-    struct step step = {.moved = 0};
     assert(run != NULL);
-    if (runner->batch >= b->batches.first) {
+    struct step step = {.most = step_messages(run)};
+    if (run_is_replay(run->kind)) {
+        replay_step(b, runner, run);
+        return;
+    }
+    if (runner->batch >= b->batches.first || b->is_quiet) {
         timer_set(b, &runner->timer, now_ms + COMMIT_AGAIN_MS);
         return;
     }
@@ -269,4 +269,147 @@ runner_step(struct broker *b, struct runner *runner)
         end(b, runner, RUN_FAILED, step.no_room);
     else
         timer_set(b, &runner->timer, now_ms + pause_ms);
+}
+
+/* --- Start --- */
+
+/* A run of one step. */
+static void
+move_some(struct broker *b, struct runner *runner, uint32_t most)
+{
+    const struct queue_run *run = run_running(runner->part->queue, runner->kind);
+    struct step step = {.most = most};
+    while (!walk(b, runner, run, &step) && step.moved < most && step.no_room == 0)
+        ; /* bound: the dead letters */
+    if (step.moved > 0)
+        add_step(b, runner, run, &step);
+    bytes_fini(&step.moves);
+    bool has_failed = step.no_room != 0 && step.moved < most;
+    end(b, runner, has_failed ? RUN_FAILED : RUN_FINISHED,
+        has_failed ? FAILURE_QUEUE_FULL : 0);
+}
+
+/* Counts the run among those of the subscription's day, or says why it may not start. A move
+ * out of NAME.dlq is a redrive by another name. */
+static unsigned
+admit(const struct broker *b,
+      const struct queue *sub,
+      enum run_kind kind,
+      struct subscription_fields *fields)
+{
+    uint32_t day = (uint32_t)(b->clock.time_ms / DAY_MS);
+    if (fields->is_paused)
+        return FAILURE_PAUSED;
+    if (kind == RUN_DRY_REPLAY || kind == RUN_MOVE)
+        return 0;
+    if (kind == RUN_REDRIVE &&
+        (run_running(sub, RUN_REDRIVE) != NULL ||
+         run_running(run_source(b->state, sub, kind), RUN_MOVE) != NULL))
+        return FAILURE_RUNS;
+    if (fields->day < day) {
+        fields->day = day;
+        fields->replays = fields->redrives = 0;
+    }
+    uint32_t *count = kind == RUN_REPLAY ? &fields->replays : &fields->redrives;
+    uint64_t most = sub->settings[kind == RUN_REPLAY ? SETTING_MAX_REPLAYS_PER_DAY
+                                                     : SETTING_MAX_REDRIVES_PER_DAY];
+    return ++*count > most && most != 0 ? FAILURE_DAY_LIMIT : 0;
+}
+
+/* Both complete the run, or give a failure. */
+static unsigned
+plan_replay(const struct broker *b,
+            const struct queue *q,
+            const struct run_spec *spec,
+            struct queue_run *run)
+{
+    if (q->subscription == NULL)
+        return FAILURE_NO_SUBSCRIPTION;
+    if (!topic_reaches_back(b, q->subscription->topic, spec->from_ms) ||
+        (spec->before_ms != 0 && spec->before_ms < spec->from_ms))
+        return FAILURE_RANGE;
+    const struct topic *t = q->subscription->topic->topic;
+    uint64_t now_ms = b->clock.time_ms > t->last_ms ? b->clock.time_ms : t->last_ms;
+    if (spec->before_ms == 0 || spec->before_ms > now_ms)
+        run->before_ms = now_ms + 1;
+    if (run->kind == RUN_DRY_REPLAY)
+        run->rate = 0;
+    run->from_ms = spec->from_ms;
+    run->cursor = topic_seek(t, spec->from_ms);
+    for (uint32_t i = t->first; i < t->count; i++)
+        if (t->segments[i].last_ms >= run->from_ms &&
+            t->segments[i].first_ms < run->before_ms)
+            run->total += t->segments[i].count;
+    return 0;
+}
+
+static unsigned
+plan_move(const struct broker *b,
+          const struct queue *q,
+          const struct run_spec *spec,
+          struct queue_run *run)
+{
+    const struct queue *from = run_source(b->state, q, spec->kind);
+    run->total = spec->kind == RUN_REDRIVE && from == q
+                     ? q->counts.dead
+                     : from->waiting.count - part_of(from)->delayed;
+    if (spec->most != 0 && spec->most < run->total)
+        run->total = spec->most;
+    if (spec->target.size == 0)
+        return 0;
+    const struct queue *target = state_queue_by_name(b->state, spec->target);
+    if (target == NULL || target == q || target->topic != NULL)
+        return FAILURE_NO_TARGET;
+    run->target = target->number;
+    memcpy(run->target_name, target->name, sizeof run->target_name);
+    return 0;
+}
+
+unsigned
+broker_start_run(struct broker *b, const struct queue *q, const struct run_spec *spec)
+{
+    assert(b->is_leading && spec->key.size <= LIMIT_KEY_BYTES);
+    assert(spec->most == 0 ||
+           (spec->kind == RUN_REDRIVE && spec->most <= RUN_STEP_MESSAGES));
+    struct queue_run run = {
+        .kind = spec->kind,
+        .state = RUN_RUNNING,
+        .rate = spec->rate,
+        .started_ms = b->clock.time_ms,
+        .before_ms = spec->before_ms != 0 ? spec->before_ms : b->clock.time_ms + 1,
+        .reasons = spec->reasons,
+        .key_size = (uint8_t)spec->key.size,
+    };
+    if (spec->key.size > 0)
+        memcpy(run.key, spec->key.data, spec->key.size);
+    if (b->state->level < HF_LEVEL_RUNS)
+        return FAILURE_LEVEL;
+    unsigned code = run_is_replay(run.kind) ? plan_replay(b, q, spec, &run)
+                                            : plan_move(b, q, spec, &run);
+    if (code != 0)
+        return code;
+    if (run_running(q, spec->kind) != NULL)
+        return FAILURE_RUNS;
+    if (b->is_full)
+        return FAILURE_NO_ROOM;
+    struct subscription_fields fields;
+    const struct queue *sub =
+        q->subscription != NULL ? q : subscription_of_dlq(b->state, q);
+    if (sub != NULL) {
+        fields = sub->subscription->fields;
+        code = admit(b, sub, sub == q ? run.kind : RUN_REDRIVE, &fields);
+        if (code != 0)
+            return code;
+    }
+
+    run.id = clock_session_id(&b->clock);
+    batch_pin(b);
+    if (sub != NULL)
+        subscription_decide(b, sub, &fields, true);
+    decide(b, part_of(q), &run);
+    runner_new(b, part_of(q), &run);
+    if (spec->most != 0)
+        move_some(b, part_of(q)->runners[run.kind], spec->most);
+    batch_unpin(b);
+    return 0;
 }

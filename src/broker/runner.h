@@ -18,14 +18,20 @@ struct run_spec {
     struct slice target; /* RUN_MOVE: a queue; empty: each to where it died */
     struct slice key;    /* only those of this key; at most LIMIT_KEY_BYTES */
     uint8_t reasons;     /* RUN_REDRIVE: as in struct record_sweep */
-    uint64_t before_ms;  /* the same */
+    uint64_t before_ms;  /* the same; replays: accepted before, 0: up to now */
+    uint64_t from_ms;    /* replays: accepted then or later */
+    /* RUN_REDRIVE: only so many of the oldest, RUN_STEP_MESSAGES at most; the run has
+     * ended when broker_start_run() returns. 0: all. */
+    uint32_t most;
 };
 
 /* Both are for a broker that leads, and give 0 or a failure (parcel/failure.h), after
  * which nothing has changed. What they did rests on broker_barrier(). */
 
 /* The new run is the queue's newest. FAILURE_LEVEL, FAILURE_NO_TARGET, FAILURE_RUNS,
- * FAILURE_NO_ROOM. */
+ * FAILURE_NO_ROOM. Of a subscription and its NAME.dlq: FAILURE_PAUSED, FAILURE_DAY_LIMIT.
+ * Replays: FAILURE_NO_SUBSCRIPTION, FAILURE_RANGE (the topic's since_ms says what there
+ * is; a time before the topic was made is fine while its archive has lost nothing). */
 unsigned broker_start_run(struct broker *b,
                           const struct queue *q,
                           const struct run_spec *spec) MUST_USE;
@@ -37,6 +43,7 @@ unsigned broker_cancel_run(struct broker *b,
 /* --- For src/broker --- */
 
 void runners_begin(struct broker *b, struct part *part);
+void runners_cancel(struct broker *b, struct part *part);
 void runners_drop(struct broker *b, struct part *part);
 /* Its timer has fired. */
 void runner_step(struct broker *b, struct runner *runner);

@@ -64,6 +64,7 @@ enum failure_kind {
     X(FAILURE_ATTRIBUTES, 214, REQUEST, "Invalid attributes.")                         \
     X(FAILURE_TTL, 215, REQUEST, "Invalid ttl.")                                       \
     X(FAILURE_DEDUP, 216, REQUEST, "Invalid dedupid.")                                 \
+    X(FAILURE_LABELS, 217, REQUEST, "Invalid kind or topic.")                          \
     /* Subscribers */                                                                  \
     X(FAILURE_CAPACITY, 300, REQUEST, "Invalid capacity.")                             \
     X(FAILURE_NO_MESSAGE, 301, ABSENT, "Invalid message id.")                          \
@@ -156,7 +157,28 @@ enum failure_kind {
     /* Links */                                                                        \
     X(FAILURE_TASKS, 620, FULL, "The queue has as many clients as max-tasks allows.")  \
     X(FAILURE_NAME, 621, REQUEST,                                                      \
-      "The name of a queue is 1 to 120 of A-Z a-z 0-9 - _ and the period.")
+      "The name of a queue is 1 to 120 of A-Z a-z 0-9 - _ and the period.")           \
+    /* Topics */                                                                       \
+    X(FAILURE_NO_TOPIC, 630, ABSENT, "There is no such topic.")                        \
+    X(FAILURE_NO_SUBSCRIPTION, 631, ABSENT, "There is no such subscription.")          \
+    X(FAILURE_IS_TOPIC, 632, REQUEST,                                                  \
+      "This is a topic, which holds no messages. Use one of its subscriptions.")       \
+    X(FAILURE_NAME_TAKEN, 633, CONFLICT,                                               \
+      "A queue, topic or subscription has this name already.")                         \
+    X(FAILURE_TOPIC_FILTER, 634, REQUEST, "Invalid filter (kinds or prefix).")         \
+    X(FAILURE_SUBSCRIPTIONS, 635, CONFLICT,                                            \
+      "The topic has as many subscriptions as there may be.")                          \
+    X(FAILURE_RANGE, 636, REQUEST,                                                     \
+      "The range begins before the archive, in the future, or after its own end.")     \
+    X(FAILURE_PAUSED, 637, CONFLICT, "The subscription is paused. Resume it first.")   \
+    X(FAILURE_DAY_LIMIT, 638, CONFLICT,                                                \
+      "The subscription has had as many such runs today (UTC) as it may.")             \
+    X(FAILURE_IN_USE, 639, CONFLICT,                                                   \
+      "A subscription needs this as it is. Delete the subscription first.")            \
+    X(FAILURE_ARCHIVE_GONE, 640, ABSENT,                                               \
+      "The archive has dropped messages that the replay had not come to.")             \
+    X(FAILURE_ARCHIVE_READ, 641, SERVER,                                               \
+      "The archive could not be read for five minutes.")
 /* clang-format on */
 
 #define FAILURE_LINE(name, number, kind, text) name = number,

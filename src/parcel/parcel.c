@@ -48,18 +48,26 @@ publish_set_parts(struct publish_fields *publish, const struct publish_parts *pa
 {
     assert(parts->key.size <= LIMIT_KEY_BYTES && parts->dedup.size <= DEDUP_BYTES);
     size_t size = parts->body.size + parts->key.size + parts->attributes.size;
-    struct blob *body = blob_try_new(size + parts->dedup.size);
+    bool has_bad_labels = !labels_are_good(&parts->labels);
+    struct labels labels =
+        has_bad_labels ? (struct labels){.kind.size = 0} : parts->labels;
+    struct blob *body =
+        blob_try_new(size + parts->dedup.size + labels.kind.size + labels.path.size);
     if (body == NULL)
         return false;
     uint8_t *at = put_part(body->data, parts->body);
     at = put_part(at, parts->key);
     at = put_part(at, parts->attributes);
-    (void)put_part(at, parts->dedup);
+    at = put_part(at, parts->dedup);
+    (void)put_part(put_part(at, labels.kind), labels.path);
     body->size = (uint32_t)size;
     publish->body = body;
     publish->fields.key_size = (uint8_t)parts->key.size;
     publish->fields.attributes_size = (uint32_t)parts->attributes.size;
     publish->dedup_size = (uint8_t)parts->dedup.size;
+    publish->kind_size = (uint8_t)labels.kind.size;
+    publish->path_size = (uint8_t)labels.path.size;
+    publish->has_bad_labels = has_bad_labels;
     return true;
 }
 

@@ -16,6 +16,7 @@
 #include "base/mailbox.h"
 #include "parcel/failure.h"
 #include "parcel/story.h"
+#include "queue/envelope.h"
 #include "queue/record_fields.h"
 
 enum parcel_kind {
@@ -91,6 +92,9 @@ struct publish_fields {
     struct blob *body; /* body, then key, then attributes; or NULL */
     struct message_fields fields;
     uint8_t dedup_size; /* see publish_dedup() */
+    uint8_t kind_size;  /* see publish_labels() */
+    uint8_t path_size;
+    bool has_bad_labels; /* a topic refuses it; to a queue labels mean nothing */
 };
 
 /* What a message is made of. All but the body may be empty. */
@@ -99,6 +103,7 @@ struct publish_parts {
     struct slice key;        /* at most LIMIT_KEY_BYTES */
     struct slice attributes; /* the caller sets their kind */
     struct slice dedup;      /* at most DEDUP_BYTES */
+    struct labels labels;    /* unchecked */
 };
 
 /* Copies them into a new publish->body, and sets their sizes. False: no memory. */
@@ -110,6 +115,15 @@ static inline struct slice
 publish_dedup(const struct publish_fields *publish)
 {
     return slice_of(publish->body->data + publish->body->size, publish->dedup_size);
+}
+
+/* They lie behind the dedupid. */
+static inline struct labels
+publish_labels(const struct publish_fields *publish)
+{
+    const uint8_t *at = slice_end(publish_dedup(publish));
+    return (struct labels){slice_of(at, publish->kind_size),
+                           slice_of(at + publish->kind_size, publish->path_size)};
 }
 
 /* What a holder makes of a message. */

@@ -12,7 +12,10 @@
 #include "queue/journal.h"
 #include "queue/level.h"
 #include "queue/run.h"
+#include "queue/shared.h"
+#include "queue/subscription.h"
 #include "queue/sweep.h"
+#include "queue/topic.h"
 #include "queue/trail.h"
 
 #include <assert.h>
@@ -34,24 +37,30 @@ need_session(const struct queue *q, uint64_t number)
     return x;
 }
 
+/* Only from a log that a lone node salvaged (queue/salvage.h). It goes on as the log says,
+ * so that what was acknowledged later is gone. */
+static void
+mark_damaged_cb(void *ctx, struct message *m)
+{
+    struct state *s = ctx;
+    m->is_damaged = s->has_damaged = true;
+}
+
 static void
 apply_publish(struct state *s, struct queue *q, const struct record_publish *publish)
 {
+    bool is_whole = record_publish_is_whole(publish);
+    if (q->topic != NULL) {
+        topic_publish(s, q, publish, is_whole ? NULL : mark_damaged_cb, s);
+        return;
+    }
     if (publish->fields.durability == 0) {
         assert(s->journal == NULL && "a leader does not pass on to itself");
         s->has_passed_on = true;
     }
-    const struct slice parts[] = {publish->body, publish->key, publish->attributes};
-    struct blob *blob = blob_new(parts[0].size + parts[1].size + parts[2].size);
-    uint8_t *end = blob->data;
-    for (int i = 0; i < 3; end += parts[i++].size)
-        if (parts[i].size > 0)
-            memcpy(end, parts[i].data, parts[i].size);
-    struct message *m = queue_publish(s, q, publish, blob);
-    /* Only from a log that a lone node salvaged (queue/salvage.h). It goes on as the
-     * log says, so that what was acknowledged later is gone. */
-    if (!record_publish_is_whole(publish))
-        m->is_damaged = s->has_damaged = true;
+    struct message *m = queue_publish(s, q, publish, message_blob_new(publish, false));
+    if (!is_whole)
+        mark_damaged_cb(s, m);
 }
 
 static void
@@ -262,6 +271,18 @@ apply_in_queue(struct state *s,
         break;
     case RECORD_RUN_STEP:
         run_step(s, q, &record->step, now_ms);
+        break;
+    case RECORD_TOPIC_MAKE:
+        topic_make(s, q);
+        break;
+    case RECORD_TOPIC_TRIM:
+        topic_trim(s, q, record->count);
+        break;
+    case RECORD_SUBSCRIPTION_SET:
+        subscription_set(s, q, &record->subscription);
+        break;
+    case RECORD_FEED:
+        subscription_feed(s, record, now_ms, NULL, NULL);
         break;
     case RECORD_STATS_ROW:
         queue_add_stats(s, q, &record->stats);

@@ -12,6 +12,8 @@
 #include "queue/history.h"
 #include "queue/level.h"
 #include "queue/run.h"
+#include "queue/subscription.h"
+#include "queue/topic.h"
 
 uint64_t
 digest_mix_bytes(uint64_t h, struct slice s)
@@ -68,6 +70,10 @@ mix_queue(uint64_t h, const struct queue *q, uint32_t level)
                           &q->kept_logins[i].login);
     }
     h = digest_runs(h, q);
+    if (q->topic != NULL)
+        h = digest_topic(h, q->topic);
+    if (q->subscription != NULL)
+        h = digest_subscription(h, q->subscription);
     h = digest_mix(h, q->next_session);
     h = digest_mix(h, q->line.count);
     for (struct tree_node *n = tree_first(&q->line); n != NULL; n = tree_next(n))

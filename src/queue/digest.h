@@ -26,6 +26,14 @@ digest_mix_id(uint64_t h, const struct uuid *id)
 }
 
 uint64_t digest_mix_bytes(uint64_t h, struct slice s);
+/* The same, and frees them. */
+static inline uint64_t
+digest_mix_taken(uint64_t h, struct bytes *bytes)
+{
+    h = digest_mix_bytes(h, slice_of(bytes->data, bytes->size));
+    bytes_fini(bytes);
+    return h;
+}
 
 /* Everything but messages and dedupids: digest_message(), digest_dedup(). */
 uint64_t digest_frame(const struct state *s);

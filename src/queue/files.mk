@@ -6,10 +6,11 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/apply.c \
 	src/queue/dedup.c src/queue/dedup.h \
 	src/queue/digest.c src/queue/digest.h \
+	src/queue/envelope.h \
 	src/queue/history.c src/queue/history.h \
 	src/queue/image.c src/queue/image.h src/queue/image_format.h \
 	src/queue/image_loader.c \
-	src/queue/image_spot.c src/queue/image_spot.h \
+	src/queue/image_message.c src/queue/image_message.h \
 	src/queue/journal.c src/queue/journal.h src/queue/journal_notes.h \
 	src/queue/keys.c src/queue/keys.h \
 	src/queue/leased.c src/queue/leased.h \
@@ -32,9 +33,12 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/salvage.c src/queue/salvage.h \
 	src/queue/session.c \
 	src/queue/settings.c src/queue/settings.h \
+	src/queue/shared.h \
 	src/queue/state.c src/queue/state.h \
 	src/queue/state_check.c \
+	src/queue/subscription.c src/queue/subscription.h \
 	src/queue/sweep.c src/queue/sweep.h \
+	src/queue/topic.c src/queue/topic.h src/queue/topic_fields.h \
 	src/queue/trail.c src/queue/trail.h \
 	src/queue/verbs.h \
 	src/queue/waiting.c src/queue/waiting.h

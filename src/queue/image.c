@@ -22,6 +22,9 @@
 #include "queue/level.h"
 #include "queue/place.h"
 #include "queue/run.h"
+#include "queue/shared.h"
+#include "queue/subscription.h"
+#include "queue/topic.h"
 #include "queue/trail.h"
 
 #include <assert.h>
@@ -100,13 +103,33 @@ write_frame(struct image *image, enum image_frame type, struct slice tail)
     bytes_clear(&image->scratch);
 }
 
+/* Of the copies of a topic's message only the first one has its fields and blob. */
+static void
+write_whole_or_copy(struct image *image, const struct message *m)
+{
+    struct share *share = share_of(m);
+    if (share != NULL && share->image_mark == image->state->image_mark) {
+        struct message bare = *m;
+        bare.fields = message_fields_default();
+        bytes_put_u32(&image->scratch, share->image_queue);
+        image_message_put(&image->scratch, &bare);
+        write_frame(image, IMAGE_COPY, slice_of(NULL, 0));
+        return;
+    }
+    if (share != NULL) {
+        share->image_mark = image->state->image_mark;
+        share->image_queue = m->queue->number;
+    }
+    image_message_put(&image->scratch, m);
+    write_frame(image, IMAGE_MESSAGE,
+                slice_of(m->body->data, m->fields.body_size + m->fields.key_size));
+}
+
 static void
 write_message(struct image *image, struct message *m)
 {
     struct bytes *b = &image->scratch;
-    image_message_put(b, m);
-    write_frame(image, IMAGE_MESSAGE,
-                slice_of(m->body->data, m->fields.body_size + m->fields.key_size));
+    write_whole_or_copy(image, m);
     if (m->trail != NULL) {
         trail_encode(b, m->trail);
         write_frame(image, IMAGE_TRAIL, slice_of(NULL, 0));
@@ -165,11 +188,22 @@ write_kept_logins(struct image *image, const struct queue *q)
 }
 
 static void
+write_topic(struct image *image, const struct topic *t)
+{
+    image_topic_put(&image->scratch, t);
+    write_frame(image, IMAGE_TOPIC, slice_of(NULL, 0));
+    for (uint32_t i = t->first; i < t->count; i++) {
+        image_segment_put(&image->scratch, &t->segments[i]);
+        write_frame(image, IMAGE_SEGMENT, slice_of(NULL, 0));
+    }
+}
+
+static void
 write_queue(struct image *image, const struct queue *q)
 {
     struct bytes *b = &image->scratch;
     size_t name_size = strlen(q->name);
-    uint32_t named = settings_named(image->state->level);
+    uint64_t named = settings_named(image->state->level);
     bytes_put_u32(b, q->number);
     bytes_put_u8(b, (uint8_t)q->tier);
     bytes_put_u8(b, (uint8_t)name_size);
@@ -185,6 +219,12 @@ write_queue(struct image *image, const struct queue *q)
         login_secret_encode(b, &q->logins[i]);
     write_frame(image, IMAGE_QUEUE, slice_of(NULL, 0));
     image->counts.queues++;
+    if (q->topic != NULL)
+        write_topic(image, q->topic);
+    if (q->subscription != NULL) {
+        subscription_encode(b, &q->subscription->fields);
+        write_frame(image, IMAGE_SUBSCRIPTION, slice_of(NULL, 0));
+    }
     write_kept_logins(image, q);
     for (uint32_t i = 0; q->runs != NULL && i < q->runs->count; i++) {
         run_encode(b, &q->runs->all[i]);

@@ -8,17 +8,18 @@
  */
 #include "queue/image.h"
 
-#include "base/crc32c.h"
 #include "base/mem.h"
 #include "queue/access.h"
 #include "queue/dedup.h"
 #include "queue/digest.h"
 #include "queue/history.h"
 #include "queue/image_format.h"
-#include "queue/image_spot.h"
+#include "queue/image_message.h"
 #include "queue/level.h"
 #include "queue/place.h"
 #include "queue/run.h"
+#include "queue/subscription.h"
+#include "queue/topic.h"
 #include "queue/trail.h"
 
 #include <assert.h>
@@ -131,7 +132,7 @@ load_access(struct image_loader *l, struct reader *r)
 static enum status
 read_queue_body(struct reader *r, uint32_t level, struct queue *q)
 {
-    uint32_t named;
+    uint64_t named;
     uint8_t tier = read_u8(r);
     uint8_t name_size = read_u8(r);
     uint16_t form = read_u16(r);
@@ -240,42 +241,6 @@ load_history(struct image_loader *l, struct reader *r)
     return status;
 }
 
-static enum status
-fill_message(struct image_loader *l, struct reader *r, struct message *m)
-{
-    struct image_message in;
-    struct message_spot spot = {0};
-    enum status status = image_message_get(r, m, &spot, &in);
-    if (status != ST_OK)
-        return status;
-    m->order = spot.order;
-    m->ready_ms = spot.ready_ms;
-    struct queue *q = l->queue;
-    if (q == NULL || q->number != in.queue)
-        q = state_queue(l->state, in.queue);
-    if (q == NULL || !queue_id_is_free(q, &m->id) ||
-        message_fields_level(&m->fields) > l->state->level ||
-        !image_spot_is_good(q, m, in.place, in.holder, &spot) ||
-        (spot.place == PLACE_LEASED && l->state->level < HF_LEVEL_PULL))
-        return ST_CORRUPT;
-    if (!m->is_damaged &&
-        crc32c(0, in.body_and_key.data, m->fields.body_size) != m->fields.body_crc)
-        return ST_CORRUPT;
-    m->body = blob_try_new(in.body_and_key.size + in.attributes.size);
-    if (m->body == NULL)
-        return ST_NOMEM;
-    if (in.body_and_key.size > 0)
-        memcpy(m->body->data, in.body_and_key.data, in.body_and_key.size);
-    if (in.attributes.size > 0)
-        memcpy(m->body->data + in.body_and_key.size, in.attributes.data,
-               in.attributes.size);
-    m->queue = spot.queue = q;
-    if (m->is_damaged)
-        l->state->has_damaged = true;
-    place_message(m, &spot);
-    return ST_OK;
-}
-
 /* Of the message in the frame before. */
 static enum status
 load_trail(struct image_loader *l, struct reader *r)
@@ -335,11 +300,11 @@ reserve_ids(struct image_loader *l, struct queue *q)
 }
 
 static enum status
-load_message(struct image_loader *l, struct reader *r)
+load_message(struct image_loader *l, struct reader *r, bool is_copy)
 {
     struct message *m = message_new(l->state);
     size_t size = reader_left(r);
-    enum status status = fill_message(l, r, m);
+    enum status status = image_message_load(l->state, r, is_copy, m);
     if (status != ST_OK) {
         message_free(l->state, m);
         return status;
@@ -384,7 +349,14 @@ load_frame(struct image_loader *l, struct slice unit)
     case IMAGE_HISTORY:
         return load_history(l, &r);
     case IMAGE_MESSAGE:
-        return load_message(l, &r);
+    case IMAGE_COPY:
+        return load_message(l, &r, type == IMAGE_COPY);
+    case IMAGE_TOPIC:
+        return image_topic_get(l->state, l->queue, &r);
+    case IMAGE_SEGMENT:
+        return image_segment_get(l->queue, &r);
+    case IMAGE_SUBSCRIPTION:
+        return image_subscription_get(l->state, l->queue, &r);
     case IMAGE_TRAILER:
         return load_trailer(l, &r);
     case IMAGE_LEVEL:

@@ -25,11 +25,13 @@ enum note_kind {
     NOTE_TRIM, /* a history had more days */
     NOTE_EPOCH,
     NOTE_LEVEL,
-    NOTE_TRAIL,  /* a message had one event less */
-    NOTE_TEXT,   /* its trail had another text, or none */
-    NOTE_ACCESS, /* an access key was another one, or none */
-    NOTE_DEDUP,  /* a dedupid was there, or was not */
-    NOTE_RUNS,   /* a queue had other runs */
+    NOTE_TRAIL,        /* a message had one event less */
+    NOTE_TEXT,         /* its trail had another text, or none */
+    NOTE_ACCESS,       /* an access key was another one, or none */
+    NOTE_DEDUP,        /* a dedupid was there, or was not */
+    NOTE_RUNS,         /* a queue had other runs */
+    NOTE_TOPIC,        /* had one message less, or more segments */
+    NOTE_SUBSCRIPTION, /* had other fields */
 };
 
 struct note {
@@ -91,6 +93,18 @@ struct note {
             struct queue *queue;
             struct runs *old; /* owned */
         } runs;
+        struct {
+            struct topic *topic;
+            struct cursor end;
+            uint64_t last_ms;
+            uint64_t since_ms;
+            uint32_t crc;     /* of the last segment */
+            uint32_t dropped; /* segments */
+        } topic;
+        struct {
+            struct subscription_fields *fields;
+            struct subscription_fields *old; /* owned */
+        } subscription;
         struct {
             struct message *message;
             struct trail_event lost;

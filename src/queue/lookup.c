@@ -64,7 +64,9 @@ struct queue *
 queue_dead_target(const struct state *s, const struct queue *q)
 {
     uint32_t number = (uint32_t)q->settings[SETTING_DEAD_LETTERS_TO];
-    return number == 0 || number == q->number ? NULL : state_queue(s, number);
+    struct queue *target =
+        number == 0 || number == q->number ? NULL : state_queue(s, number);
+    return target == NULL || target->topic != NULL ? NULL : target;
 }
 
 bool

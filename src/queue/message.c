@@ -6,8 +6,30 @@
 #include "queue/dedup.h"
 #include "queue/level.h"
 #include "queue/move.h"
+#include "queue/shared.h"
 
 #include <assert.h>
+
+/* In no place yet. */
+static inline struct message *
+make(struct state *s,
+     struct queue *q,
+     const struct record_publish *publish,
+     struct blob *body)
+{
+    const struct message_fields *f = &publish->fields;
+    assert(message_fields_are_good(f) && "a field is out of its range");
+    assert(publish->order < RECORD_NUMBER_LIMIT);
+    assert(body->size == message_fields_blob_bytes(f));
+    assert(queue_id_is_free(q, &publish->id) && "this id is in the queue already");
+    struct message *m = message_new(s);
+    m->queue = q;
+    m->id = publish->id;
+    m->fields = *f;
+    message_hold_blob(s, m, body);
+    m->image_mark = s->image_mark; /* a running image leaves it out */
+    return m;
+}
 
 struct message *
 queue_publish(struct state *s,
@@ -15,26 +37,36 @@ queue_publish(struct state *s,
               const struct record_publish *publish,
               struct blob *body)
 {
-    const struct message_fields *f = &publish->fields;
-    assert(message_fields_are_good(f) && "a field is out of its range");
-    assert(publish->order < RECORD_NUMBER_LIMIT);
-    assert(body->size == f->body_size + f->key_size + f->attributes_size);
-    assert(queue_id_is_free(q, &publish->id) && "this id is in the queue already");
-    struct message *m = message_new(s);
-    m->queue = q;
-    m->id = publish->id;
-    m->fields = *f;
-    m->body = body;
-    m->image_mark = s->image_mark; /* a running image leaves it out */
+    struct message *m = make(s, q, publish, body);
     struct message_spot spot = {
         .queue = q,
         .place = PLACE_WAITING,
         .order = publish->order,
-        .ready_ms = message_fields_ready_ms(f),
+        .ready_ms = message_fields_ready_ms(&m->fields),
     };
     message_move(s, m, &spot, NULL);
-    if (publish->dedup.size > 0)
+    if (publish->dedup.size > 0 && m->fields.envelope_size == 0) /* else the topic's */
         dedup_add(s, q, publish);
+    return m;
+}
+
+struct message *
+queue_replay(struct state *s,
+             struct queue *q,
+             const struct record_publish *publish,
+             struct blob *body,
+             uint64_t now_ms)
+{
+    struct message *m = make(s, q, publish, body);
+    uint64_t ready_ms = message_fields_ready_ms(&m->fields);
+    struct message_spot spot =
+        message_waits_at(m, publish->order, ready_ms > now_ms ? ready_ms : now_ms);
+    spot_renew(&spot, &m->fields, now_ms);
+    /* Somebody may still have a handle of an earlier copy, which had the same id. So the
+     * numbers of its leases begin at one of 2^30 places, by its order. */
+    spot.given.lease =
+        1u << 30 | (uint32_t)(publish->order * UINT64_C(0x9e3779b97f4a7c15) >> 34);
+    message_move(s, m, &spot, NULL);
     return m;
 }
 
@@ -124,12 +156,15 @@ message_redrive(struct state *s,
                 uint64_t now_ms)
 {
     assert(m->place == PLACE_DEAD || m->place == PLACE_WAITING);
+    if (to != m->queue && !queue_id_is_free(to, &m->id)) {
+        message_remove(s, m);
+        return;
+    }
     struct message_spot spot = message_waits_at(m, order, now_ms);
     if (s->level >= HF_LEVEL_SWEEPS)
         spot.deliveries = spot.given.deliveries_before = 0;
-    if (s->level >= HF_LEVEL_RUNS && now_ms > m->fields.received_ms)
-        spot.given.renewed_secs =
-            (uint32_t)((now_ms - m->fields.received_ms + 999) / 1000);
+    if (s->level >= HF_LEVEL_RUNS)
+        spot_renew(&spot, &m->fields, now_ms);
     if (to != m->queue) {
         spot.queue = to;
         spot.given.origin = 0;
@@ -212,6 +247,13 @@ message_attributes(const struct message *m)
     return slice_of(m->body->data + f->body_size + f->key_size, f->attributes_size);
 }
 
+struct slice
+message_envelope(const struct message *m)
+{
+    return slice_of(m->body->data + m->body->size - m->fields.envelope_size,
+                    m->fields.envelope_size);
+}
+
 struct record_publish
 message_publish(const struct message *m)
 {
@@ -222,5 +264,6 @@ message_publish(const struct message *m)
         .key = message_key(m),
         .body = message_body(m),
         .attributes = message_attributes(m),
+        .envelope = message_envelope(m),
     };
 }

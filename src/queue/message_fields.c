@@ -5,6 +5,7 @@
 #include "base/crc32c.h"
 #include "base/limits.h"
 #include "queue/digest.h"
+#include "queue/envelope.h"
 #include "queue/image_format.h"
 #include "queue/level.h"
 #include "queue/place.h"
@@ -17,10 +18,16 @@
 #define LATE_BLOCKS     128
 #define LATE_ATTRIBUTES 128
 #define LATE_DEDUP      129 /* not in images: a queue keeps them by themselves */
+#define LATE_ENVELOPE   130
+#define LATE_PLACE      131 /* in the archive; not in images */
+
+#define PLACE_BYTES 12
 
 struct late_blocks {
     struct slice attributes;
     struct slice dedup;
+    struct slice envelope;
+    struct slice place;
 };
 
 #define IS_WRITTEN(f, name) ((f)->name != message_fields_default().name)
@@ -54,7 +61,8 @@ put_late(struct bytes *out, const struct message_fields *f)
 static uint8_t
 count_blocks(const struct late_blocks *blocks)
 {
-    return (uint8_t)((blocks->attributes.size > 0) + (blocks->dedup.size > 0));
+    return (uint8_t)((blocks->attributes.size > 0) + (blocks->dedup.size > 0) +
+                     (blocks->envelope.size > 0) + (blocks->place.size > 0));
 }
 
 static void
@@ -72,6 +80,10 @@ put_blocks(struct bytes *out, const struct late_blocks *blocks)
 {
     put_block(out, LATE_ATTRIBUTES, blocks->attributes);
     put_block(out, LATE_DEDUP, blocks->dedup);
+    if (blocks->envelope.size == 0)
+        return;
+    put_block(out, LATE_ENVELOPE, blocks->envelope);
+    put_block(out, LATE_PLACE, blocks->place);
 }
 
 static enum status
@@ -84,6 +96,10 @@ get_block(struct reader *r, uint8_t number, uint64_t size, struct late_blocks *b
         blocks->attributes = block;
     else if (number == LATE_DEDUP)
         blocks->dedup = block;
+    else if (number == LATE_ENVELOPE)
+        blocks->envelope = block;
+    else if (number == LATE_PLACE)
+        blocks->place = block;
     else
         return ST_VERSION;
     return ST_OK;
@@ -121,7 +137,9 @@ get_all_late(struct reader *r,
              struct message_fields *f,
              struct late_blocks *blocks)
 {
-    *blocks = (struct late_blocks){{NULL, 0}, {NULL, 0}};
+    *blocks = (struct late_blocks){.dedup.size = 0};
+    if (count == 0)
+        return ST_OK;
     enum status all = ST_OK;
     uint8_t last = 0;
     for (; count > 0 && all != ST_CORRUPT; count--) {
@@ -130,7 +148,14 @@ get_all_late(struct reader *r,
             all = status;
     }
     f->attributes_size = (uint32_t)blocks->attributes.size;
-    return all;
+    f->envelope_size = (uint16_t)blocks->envelope.size;
+    if (blocks->envelope.size + blocks->place.size == 0)
+        return all;
+    struct envelope envelope = envelope_read(blocks->envelope);
+    bool is_good = envelope.sequence > 0 && labels_are_good(&envelope.labels) &&
+                   f->durability > 0 &&
+                   (blocks->place.size == 0 || blocks->place.size == PLACE_BYTES);
+    return is_good ? all : ST_CORRUPT;
 }
 
 bool
@@ -148,6 +173,8 @@ message_fields_are_good(const struct message_fields *f)
 uint32_t
 message_fields_level(const struct message_fields *f)
 {
+    if (f->envelope_size > 0 || f->is_replayed)
+        return HF_LEVEL_TOPICS;
     if (f->type == BODY_AMQP || f->ttl_ms > 0 || f->delay_rest_ms > 0 ||
         f->delay_secs > LIMIT_LATER_SECS)
         return HF_LEVEL_LINKS;
@@ -166,7 +193,9 @@ record_publish_set_body(struct record_publish *publish,
     publish->fields.key_size = (uint8_t)key.size;
     publish->fields.body_size = (uint32_t)body.size;
     publish->fields.body_crc = crc32c(0, body.data, body.size);
-    publish->dedup = slice_of(NULL, 0);
+    publish->dedup = publish->envelope = slice_of(NULL, 0);
+    publish->place.is_archived = false;
+    publish->fields.envelope_size = 0;
     record_publish_set_attributes(publish, 0, slice_of(NULL, 0));
 }
 
@@ -195,7 +224,14 @@ record_publish_put(struct bytes *out,
                    const struct record_publish *publish)
 {
     const struct message_fields *f = &publish->fields;
-    const struct late_blocks blocks = {publish->attributes, publish->dedup};
+    uint8_t place[PLACE_BYTES];
+    struct late_blocks blocks = {
+        publish->attributes, publish->dedup, publish->envelope, {NULL, 0}};
+    if (publish->place.is_archived) {
+        put_u64(place, publish->place.segment);
+        put_u32(place + 8, publish->place.offset);
+        blocks.place = slice_of(place, sizeof place);
+    }
     assert(publish->order < RECORD_NUMBER_LIMIT && f->body_size < LIMIT_ENTRY_BYTES);
     assert(f->key_size == publish->key.size && f->body_size == publish->body.size);
     assert(f->attributes_size == publish->attributes.size);
@@ -246,9 +282,18 @@ record_publish_get(struct reader *r,
     enum status status = get_all_late(r, late_count, f, &blocks);
     ret_publish->attributes = blocks.attributes;
     ret_publish->dedup = blocks.dedup;
+    ret_publish->envelope = blocks.envelope;
+    ret_publish->place =
+        (struct archive_place){.is_archived = blocks.place.size == PLACE_BYTES};
+    if (ret_publish->place.is_archived) {
+        ret_publish->place.segment = get_u64(blocks.place.data);
+        ret_publish->place.offset = get_u32(blocks.place.data + 8);
+    }
     ret_publish->key = read_slice(r, f->key_size);
     crc = r->bad ? 0 : crc32c(crc, rest, (size_t)(r->at - rest));
     ret_publish->body = read_slice(r, f->body_size);
+    ret_publish->encoded = slice_of(fields - RECORD_HEAD_BYTES,
+                                    RECORD_HEAD_BYTES + (size_t)(r->at - fields));
     bool is_good = !r->bad && crc == head_crc && message_fields_are_good(f) &&
                    ret_publish->order < RECORD_NUMBER_LIMIT &&
                    blocks.dedup.size <= DEDUP_BYTES;
@@ -259,7 +304,8 @@ void
 image_message_put(struct bytes *out, const struct message *m)
 {
     const struct message_fields *f = &m->fields;
-    const struct late_blocks blocks = {message_attributes(m), {NULL, 0}};
+    const struct late_blocks blocks = {.attributes = message_attributes(m),
+                                       .envelope = message_envelope(m)};
     size_t before = out->size;
     assert(f->durability > 0 && m->place != PLACE_NONE);
     bytes_put_u32(out, m->queue->number);
@@ -316,11 +362,12 @@ image_message_get(struct reader *r,
     if (status != ST_OK)
         return status;
     ret_rest->attributes = blocks.attributes;
+    ret_rest->envelope = blocks.envelope;
     ret_rest->body_and_key = read_slice(r, reader_left(r));
     m->is_damaged = ret_spot->dead_reason == DEAD_DAMAGED;
     if (m->is_damaged && ret_rest->place != PLACE_DEAD)
         ret_spot->dead_reason = 0; /* not yet: the next leader moves it */
-    if (r->bad || zero != 0 || blocks.dedup.size > 0 ||
+    if (r->bad || zero != 0 || blocks.dedup.size > 0 || blocks.place.size > 0 ||
         f->key_size > ret_rest->body_and_key.size)
         return ST_CORRUPT;
     f->body_size = (uint32_t)ret_rest->body_and_key.size - f->key_size;
@@ -388,6 +435,8 @@ digest_message(const struct message *m)
         h = digest_mix_bytes(h, message_key(m));
     if (f->attributes_size > 0)
         h = digest_mix_bytes(h, message_attributes(m));
+    if (f->envelope_size > 0)
+        h = digest_mix_bytes(h, message_envelope(m));
     if (m->place == PLACE_HELD)
         h = digest_mix(digest_mix(h, m->holder->number), m->held_order);
     if (m->place == PLACE_DEAD)

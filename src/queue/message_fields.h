@@ -42,7 +42,8 @@ struct message_fields {
     uint8_t durability;      /* 0 to 2 */
     uint8_t priority;        /* 1 goes first, 16 last */
     uint8_t attributes_kind; /* enum attributes_kind; 0: none */
-    uint8_t unused[3];       /* 0 */
+    uint8_t is_replayed;     /* a replay has brought it from the archive: 1 */
+    uint16_t envelope_size;  /* queue/envelope.h; 0: it is of no topic */
 };
 
 _Static_assert(sizeof(struct message_fields) == 40, "message_fields has no padding");
@@ -61,7 +62,8 @@ message_fields_default(void)
     X(1, priority, 1, MESSAGE_PRIORITIES)                                              \
     X(2, attributes_kind, 0, 3)                                                        \
     X(3, delay_rest_ms, 0, 999)                                                        \
-    X(4, ttl_ms, 0, UINT32_MAX)
+    X(4, ttl_ms, 0, UINT32_MAX)                                                        \
+    X(5, is_replayed, 0, 1)
 
 /* When it may be given for the first time. */
 static inline uint64_t
@@ -70,12 +72,25 @@ message_fields_ready_ms(const struct message_fields *f)
     return f->received_ms + (uint64_t)1000 * f->delay_secs + f->delay_rest_ms;
 }
 
+static inline uint64_t
+message_fields_blob_bytes(const struct message_fields *f)
+{
+    return (uint64_t)f->body_size + f->key_size + f->attributes_size + f->envelope_size;
+}
+
 /* Every field is in its range. */
 bool message_fields_are_good(const struct message_fields *f);
 /* The level that a cluster needs to keep them (queue/level.h). */
 uint32_t message_fields_level(const struct message_fields *f);
 
 #define DEDUP_BYTES 128 /* a dedupid at most */
+
+/* Where the record of a publish to a topic goes in the archive (queue/topic.h). */
+struct archive_place {
+    bool is_archived;
+    uint32_t offset;  /* in the segment */
+    uint64_t segment; /* the position of its start */
+};
 
 /* The record of a publish; of one of durability 0 only when a leader that hands over
  * passes it on. */
@@ -87,9 +102,12 @@ struct record_publish {
     struct slice body;       /* the same */
     struct slice attributes; /* the same */
     struct slice dedup;      /* the same id again is the same message; empty: none */
+    struct slice envelope;   /* borrowed; of a topic's message */
+    struct archive_place place;
+    struct slice encoded; /* after decoding: the whole record, from its type on */
 };
 
-/* Sets key and body, and what the fields say of them; no attributes, no dedupid. */
+/* Sets key and body, and what the fields say of them; all other parts are empty. */
 void record_publish_set_body(struct record_publish *publish,
                              struct slice key,
                              struct slice body);
@@ -123,6 +141,7 @@ struct image_message {
     uint64_t holder; /* number of the session that holds it, or 0 */
     uint8_t place;
     struct slice body_and_key;
+    struct slice envelope;
     struct slice attributes;
 };
 

@@ -17,6 +17,8 @@ struct history;
 struct key;
 struct keys;
 struct runs;
+struct subscription;
+struct topic;
 struct trail;
 
 enum place {
@@ -33,7 +35,8 @@ struct given {
     uint32_t lease;  /* number of its last lease, 0: none; with the id it is a handle */
     uint32_t origin; /* number of the queue whose dead letter it was; 0: none */
     uint32_t deliveries_before; /* those of that queue */
-    /* From its acceptance to its last redrive, rounded up; 0 below HF_LEVEL_RUNS. */
+    /* From its acceptance to its last redrive, its replay, or its death in a subscription,
+     * rounded up; 0 below HF_LEVEL_RUNS. */
     uint32_t renewed_secs;
 };
 
@@ -58,7 +61,7 @@ struct message {
     struct queue *queue;
     struct session *holder; /* PLACE_HELD */
     uint64_t sent_mark;     /* leader: delivery number on its connection, 0: none */
-    struct blob *body;      /* the body, then the key, then the attributes */
+    struct blob *body;      /* the body, the key, the attributes, the envelope */
     struct trail *trail;    /* what became of it (queue/trail.h), or NULL */
     struct key *key;        /* while it is in the index of queue/keys.h; else NULL */
     uint32_t deliveries;    /* times given to somebody */
@@ -102,6 +105,7 @@ struct queue_counts {
     uint64_t durable;                /* durability 1 and 2, dead ones too */
     uint64_t with_ttl;               /* that have a time to live of their own */
     uint64_t memory_bytes;           /* body + key + 256 each */
+    uint64_t shared_bytes;           /* of those, in shared blobs (queue/shared.h) */
     uint64_t saved_sessions;
 };
 
@@ -117,6 +121,7 @@ struct queue_totals {
     uint64_t nacked;
     uint64_t returned; /* given back by sessions and leases that ended */
     uint64_t redriven;
+    uint64_t replayed;
     uint64_t runs_failed;
     uint64_t deleted; /* by administrators, purges and expiry */
     uint64_t dead_for[DEAD_REASONS];
@@ -147,8 +152,10 @@ struct queue {
     struct tree line;      /* sessions by number */
     struct map dedups;     /* queue/dedup.h */
     struct tree dedup_order;
-    struct runs *runs;   /* queue/run.h, or NULL */
-    uint64_t next_order; /* above every order ever used here */
+    struct runs *runs;                 /* queue/run.h, or NULL */
+    struct topic *topic;               /* queue/topic.h; NULL: it is none */
+    struct subscription *subscription; /* queue/subscription.h; the same */
+    uint64_t next_order;               /* above every order ever used here */
     uint64_t next_session;
     struct queue_counts counts;
     uint64_t *all_bytes;        /* state->messages_bytes */
@@ -164,12 +171,22 @@ struct queue {
 struct slice message_body(const struct message *m);
 struct slice message_key(const struct message *m);
 struct slice message_attributes(const struct message *m);
+struct slice message_envelope(const struct message *m);
 /* Its publish as a record; borrows the body. */
 struct record_publish message_publish(const struct message *m);
+#define MESSAGE_COST_BYTES 256 /* beside its blob */
+
 static inline uint64_t
 message_cost_bytes(const struct message *m)
 {
-    return (uint64_t)m->body->size + 256;
+    return (uint64_t)m->body->size + MESSAGE_COST_BYTES;
+}
+
+/* What of that is in a shared blob. */
+static inline uint64_t
+message_shared_bytes(const struct message *m)
+{
+    return m->fields.envelope_size == 0 ? 0 : m->body->size;
 }
 
 /* Its queue's retention or its own time to live is over; a redrive renews both. The time

@@ -55,7 +55,8 @@ count_message(struct queue *q, const struct message *m)
     q->counts.durable += m->fields.durability > 0;
     q->counts.with_ttl += m->fields.ttl_ms > 0;
     q->counts.memory_bytes += message_cost_bytes(m);
-    *q->all_bytes += message_cost_bytes(m);
+    q->counts.shared_bytes += message_shared_bytes(m);
+    *q->all_bytes += message_cost_bytes(m) - message_shared_bytes(m);
 }
 
 static void
@@ -65,7 +66,8 @@ uncount_message(struct queue *q, const struct message *m)
     q->counts.durable -= m->fields.durability > 0;
     q->counts.with_ttl -= m->fields.ttl_ms > 0;
     q->counts.memory_bytes -= message_cost_bytes(m);
-    *q->all_bytes -= message_cost_bytes(m);
+    q->counts.shared_bytes -= message_shared_bytes(m);
+    *q->all_bytes -= message_cost_bytes(m) - message_shared_bytes(m);
 }
 
 static void

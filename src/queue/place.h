@@ -49,6 +49,13 @@ spot_void_handle(struct message_spot *spot)
 {
     spot->given.lease += spot->given.lease > 0;
 }
+/* Retention and its time to live count from now. */
+static inline void
+spot_renew(struct message_spot *spot, const struct message_fields *f, uint64_t now_ms)
+{
+    if (now_ms > f->received_ms)
+        spot->given.renewed_secs = (uint32_t)((now_ms - f->received_ms + 999) / 1000);
+}
 /* From its place to another one, or to and from PLACE_NONE. A held message goes where
  * its held_order belongs, which is the back unless something is taken back. */
 void place_message(struct message *m, const struct message_spot *to);
@@ -76,6 +83,8 @@ int queue_compare_names(const struct tree_node *a, const struct tree_node *b);
 /* Into the state (a pin) and out of it (which gives the pin to the caller). */
 void place_queue(struct state *s, struct queue *q);
 void unplace_queue(struct state *s, struct queue *q);
+/* Among those of its topic. */
+void place_subscription(struct subscription *sub);
 /* Also of what follows from it. */
 void place_setting(struct queue *q, enum setting_id id, uint64_t value);
 /* Takes a pin back; the last one frees the queue and everything in it. */

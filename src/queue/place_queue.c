@@ -10,6 +10,8 @@
 #include "queue/history.h"
 #include "queue/keys.h"
 #include "queue/leased.h"
+#include "queue/subscription.h"
+#include "queue/topic.h"
 #include "queue/waiting.h"
 
 #include <assert.h>
@@ -68,6 +70,13 @@ queue_new(uint32_t number)
 }
 
 void
+place_subscription(struct subscription *sub)
+{
+    list_push_back(&sub->topic->topic->subscriptions, &sub->in_topic);
+    sub->topic->topic->subscription_count++;
+}
+
+void
 place_queue(struct state *s, struct queue *q)
 {
     struct list_node *after = s->queues.head.prev;
@@ -80,7 +89,9 @@ place_queue(struct state *s, struct queue *q)
     tree_insert(&s->names, &q->in_names);
     q->is_deleted = false;
     q->all_bytes = &s->messages_bytes;
-    s->messages_bytes += q->counts.memory_bytes;
+    if (q->subscription != NULL)
+        place_subscription(q->subscription);
+    s->messages_bytes += q->counts.memory_bytes - q->counts.shared_bytes;
     s->dedups += q->dedups.count;
     q->pins++;
     s->queue_count++;
@@ -91,13 +102,19 @@ void
 unplace_queue(struct state *s, struct queue *q)
 {
     assert(!q->is_deleted && q->pins > 0);
+    assert((q->topic == NULL || q->topic->subscription_count == 0) &&
+           "the entry does not fit: the topic has subscriptions");
     list_remove(&q->in_state);
     map_remove(&s->by_name, &q->in_by_name);
     map_remove(&s->by_number, &q->in_by_number);
     tree_remove(&s->names, &q->in_names);
     q->is_deleted = true;
     s->queue_count--;
-    s->messages_bytes -= q->counts.memory_bytes;
+    if (q->subscription != NULL) {
+        list_remove(&q->subscription->in_topic);
+        q->subscription->topic->topic->subscription_count--;
+    }
+    s->messages_bytes -= q->counts.memory_bytes - q->counts.shared_bytes;
     s->dedups -= q->dedups.count;
     s->directory_version++;
 }
@@ -154,6 +171,9 @@ queue_unpin(struct state *s, struct queue *q)
     free_sessions(q);
     dedups_fini(q);
     mem_free(q->runs);
+    mem_free(q->topic == NULL ? NULL : q->topic->segments);
+    mem_free(q->topic);
+    mem_free(q->subscription);
     map_fini(&q->by_id);
     map_fini(&q->by_session);
     map_fini(&q->by_prev);

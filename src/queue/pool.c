@@ -7,6 +7,7 @@
 #include "queue/place.h"
 
 #include "base/mem.h"
+#include "queue/shared.h"
 #include "queue/trail.h"
 
 #include <assert.h>
@@ -60,8 +61,7 @@ void
 message_free(struct state *s, struct message *m)
 {
     assert(m->place == PLACE_NONE);
-    blob_put(m->body);
-    m->body = NULL;
+    message_drop_blob(s, m);
     if (m->trail != NULL)
         blob_put(m->trail->text);
     mem_free(m->trail);

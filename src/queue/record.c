@@ -9,6 +9,7 @@
 #include "queue/access.h"
 #include "queue/level.h"
 #include "queue/run.h"
+#include "queue/subscription.h"
 
 #include <assert.h>
 #include <string.h>
@@ -192,6 +193,7 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
     switch (record->type) {
     case RECORD_NOOP:
     case RECORD_QUEUE_DELETE:
+    case RECORD_TOPIC_MAKE:
         break;
     case RECORD_EPOCH:
         bytes_put_u64(out, record->leader);
@@ -259,6 +261,7 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
         put_return(out, &record->back);
         break;
     case RECORD_DEDUPS_FORGET:
+    case RECORD_TOPIC_TRIM:
         assert(record->count > 0 && record->count <= LIMIT_SWEEP_MESSAGES);
         bytes_put_u32(out, record->count);
         break;
@@ -268,6 +271,16 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
     case RECORD_RUN_STEP:
         bytes_put(out, record->step.id.b, UUID_SIZE);
         bytes_put_slice(out, record->step.moves);
+        break;
+    case RECORD_SUBSCRIPTION_SET:
+        subscription_encode(out, &record->subscription);
+        break;
+    case RECORD_FEED:
+        bytes_put(out, record->feed.run.b, UUID_SIZE);
+        cursor_encode(out, record->feed.cursor);
+        bytes_put_u64(out, record->feed.order);
+        bytes_put_u32(out, record->feed.count);
+        bytes_put_slice(out, record->feed.messages);
         break;
     case RECORD_STATS_ROW:
         put_row(out, record->stats.at_secs, record->stats.columns, STATS_COLUMNS);

@@ -23,7 +23,8 @@
 #include "queue/record_fields.h"
 
 #define RECORD_VERSION      1
-#define RECORD_HEADER_BYTES 16
+#define RECORD_HEADER_BYTES 16 /* of an entry */
+#define RECORD_HEAD_BYTES   5  /* of a record: type and size */
 
 struct record {
     enum record_type type;
@@ -31,7 +32,7 @@ struct record {
     union {
         uint64_t leader; /* EPOCH: node id */
         uint32_t level;  /* LEVEL, queue/level.h */
-        uint32_t count;  /* DEDUPS_FORGET */
+        uint32_t count;  /* DEDUPS_FORGET, TOPIC_TRIM */
         struct record_access access;
         struct record_queue_create create;
         struct record_login_set login;
@@ -46,6 +47,8 @@ struct record {
         struct record_sweep sweep;
         struct queue_run run;
         struct record_run_step step;
+        struct subscription_fields subscription;
+        struct record_feed feed;
         struct record_stats_row stats;
         struct record_usage_row usage;
         struct {
@@ -67,6 +70,23 @@ record_has_queue(enum record_type type)
  * overflow, and a decoder refuses more. */
 #define RECORD_TIME_LIMIT   ((uint64_t)1 << 48)
 #define RECORD_NUMBER_LIMIT ((uint64_t)1 << 62)
+
+static inline void
+cursor_encode(struct bytes *out, struct cursor cursor)
+{
+    bytes_put_u64(out, cursor.position);
+    bytes_put_u64(out, cursor.sequence);
+}
+
+static inline struct cursor
+cursor_decode(struct reader *r)
+{
+    struct cursor cursor = {.position = read_u64(r)};
+    cursor.sequence = read_u64(r);
+    if ((cursor.position | cursor.sequence) >= RECORD_NUMBER_LIMIT)
+        r->bad = true;
+    return cursor;
+}
 
 /* Begins an entry in out (which must be empty): sync 0, count 0. */
 void entry_begin(struct bytes *out, uint64_t stamp_ms);

@@ -9,7 +9,9 @@
 #include "base/limits.h"
 #include "queue/access.h"
 #include "queue/run.h"
+#include "queue/subscription.h"
 #include "queue/sweep.h"
+#include "queue/topic.h"
 #include "queue/trail.h"
 
 #include <string.h>
@@ -240,6 +242,43 @@ get_sweep(struct reader *r, enum record_type type, struct record_sweep *sweep)
         r->bad = true;
 }
 
+enum status
+topic_read_message(struct slice *bytes, struct record_publish *ret_publish)
+{
+    struct reader r = reader_of(*bytes);
+    uint8_t type = read_u8(&r);
+    uint32_t size = read_u32(&r);
+    if (!r.bad && (type != RECORD_PUBLISH || size > LIMIT_ENTRY_BYTES))
+        return ST_CORRUPT;
+    struct slice fields = read_slice(&r, size);
+    if (r.bad)
+        return ST_AGAIN;
+    struct reader in = reader_of(fields);
+    if (read_u32(&in) == 0 ||
+        record_publish_get(&in, fields.data, ret_publish) != ST_OK ||
+        !reader_done(&in) || !ret_publish->place.is_archived)
+        return ST_CORRUPT;
+    *bytes = slice_of(r.at, reader_left(&r));
+    return ST_OK;
+}
+
+static enum status
+get_feed(struct reader *r, struct record_feed *feed)
+{
+    struct record_publish publish;
+    uint32_t count = 0;
+    read_id(r, &feed->run);
+    feed->cursor = cursor_decode(r);
+    feed->order = read_below(r, RECORD_NUMBER_LIMIT - UINT32_MAX);
+    feed->count = read_u32(r);
+    feed->messages = read_slice(r, reader_left(r));
+    for (struct slice rest = feed->messages; rest.size > 0; count++)
+        if (topic_read_message(&rest, &publish) != ST_OK ||
+            !record_publish_is_whole(&publish))
+            return ST_CORRUPT;
+    return count == 0 || count == feed->count ? ST_OK : ST_CORRUPT;
+}
+
 /* The time of a row is in seconds; its limit keeps the arithmetic on days small. */
 static uint64_t
 get_row(struct reader *r, uint64_t *columns, int count)
@@ -256,6 +295,7 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
     switch (record->type) {
     case RECORD_NOOP:
     case RECORD_QUEUE_DELETE:
+    case RECORD_TOPIC_MAKE:
         return ST_OK;
     case RECORD_EPOCH:
         record->leader = read_u64(r);
@@ -321,6 +361,7 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
         get_return(r, &record->back);
         return ST_OK;
     case RECORD_DEDUPS_FORGET:
+    case RECORD_TOPIC_TRIM:
         record->count = read_u32(r);
         return record->count == 0 || record->count > LIMIT_SWEEP_MESSAGES ? ST_CORRUPT
                                                                           : ST_OK;
@@ -330,6 +371,11 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
     case RECORD_RUN_STEP:
         run_step_decode(r, &record->step);
         return ST_OK;
+    case RECORD_SUBSCRIPTION_SET:
+        subscription_decode(r, &record->subscription);
+        return ST_OK;
+    case RECORD_FEED:
+        return get_feed(r, &record->feed);
     case RECORD_STATS_ROW:
         record->stats.at_secs = get_row(r, record->stats.columns, STATS_COLUMNS);
         return ST_OK;

@@ -8,6 +8,7 @@
 #include "queue/login.h"
 #include "queue/message_fields.h"
 #include "queue/settings.h"
+#include "queue/topic_fields.h"
 
 enum record_type {
     RECORD_NOOP = 1,  /* nothing; also moves the clock */
@@ -53,6 +54,12 @@ enum record_type {
     /* From HF_LEVEL_RUNS on: */
     RECORD_RUN_SET = 43,  /* a run starts or ends */
     RECORD_RUN_STEP = 44, /* it moves some messages */
+    /* From HF_LEVEL_TOPICS on: */
+    RECORD_TOPIC_MAKE = 45, /* a queue made in this entry is a topic */
+    RECORD_TOPIC_TRIM = 46, /* its archive drops the oldest segments */
+    RECORD_SUBSCRIPTION_SET =
+        47,           /* a queue made in this entry is one; or one changes */
+    RECORD_FEED = 48, /* it gets messages from the archive */
     RECORD_TYPE_COUNT
 };
 
@@ -60,7 +67,7 @@ struct record_queue_create {
     struct slice name;
     enum queue_tier tier;
     uint64_t settings[SETTING_COUNT];
-    uint32_t named; /* which of them stand in the record: settings_named() */
+    uint64_t named; /* which of them stand in the record: settings_named() */
     struct login_secret logins[ROLE_COUNT];
 };
 
@@ -154,8 +161,11 @@ struct record_sweep {
 };
 
 enum run_kind {
-    RUN_REDRIVE, /* the queue's own dead letters wait again */
+    RUN_REDRIVE, /* the queue's own dead letters, or those in NAME.dlq, wait again */
     RUN_MOVE,    /* what waits goes to another queue */
+    /* From HF_LEVEL_TOPICS on, of subscriptions: */
+    RUN_REPLAY,     /* messages come again from the archive */
+    RUN_DRY_REPLAY, /* the same are only counted */
     RUN_KINDS
 };
 
@@ -176,9 +186,14 @@ struct queue_run {
     uint64_t started_ms;
     uint64_t ended_ms; /* 0 while it runs */
     uint64_t moved;
-    uint64_t total;     /* dead or ready at its start, whatever their key and reason */
-    uint64_t before_ms; /* it takes those that died, or became ready, before */
-    uint8_t reasons;    /* these three as in struct record_sweep */
+    /* Dead or ready at its start, whatever their key and reason. A replay: the messages
+     * of the segments that it reads, and when it has finished the same as moved. */
+    uint64_t total;
+    uint64_t
+        before_ms;    /* it takes those that died, were ready or were accepted before */
+    uint64_t from_ms; /* a replay: and that were accepted then or later */
+    struct cursor cursor; /* a replay: how far it has come */
+    uint8_t reasons;      /* these three as in struct record_sweep */
     uint8_t key_size;
     uint8_t key[LIMIT_KEY_BYTES];
     uint32_t target; /* RUN_MOVE: a queue's number; 0: each to where it died */

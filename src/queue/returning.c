@@ -88,11 +88,16 @@ message_die(struct state *s,
     enum setting_id fate =
         reason == DEAD_ATTEMPTS ? SETTING_ON_EXHAUSTED : SETTING_ON_REJECT;
     bool is_discarded = reason != DEAD_MOVED && q->settings[fate] == FATE_DISCARDED;
-    if (m->fields.durability == 0 || (is_discarded && !m->is_damaged)) {
+    /* Only a topic's message can be there already: replayed, and dead for the second time;
+     * or as the copy of another subscription, beside which this one has no place. */
+    const struct message *copy = to == NULL ? NULL : queue_message(to, &m->id);
+    bool is_dead_already = copy != NULL && copy->given.origin == q->number;
+    if (m->fields.durability == 0 || is_dead_already ||
+        (is_discarded && !m->is_damaged)) {
         message_remove(s, m);
         return;
     }
-    if (to == NULL || m->is_damaged) {
+    if (to == NULL || copy != NULL || m->is_damaged) {
         message_to_dlq(s, m, reason, how->now_ms);
         return;
     }
@@ -101,6 +106,8 @@ message_die(struct state *s,
     spot.queue = to;
     spot.given.origin = q->number;
     spot.given.deliveries_before = m->deliveries;
+    if (q->subscription != NULL) /* others keep their time, as in SQS */
+        spot_renew(&spot, &m->fields, how->now_ms);
     struct trail_event event = {how->now_ms, message_holder(m), trail_of_death(reason)};
     message_move(s, m, &spot, &event);
     waits(how, m);

@@ -7,6 +7,7 @@
 #include "queue/image.h"
 #include "queue/journal_notes.h"
 #include "queue/place.h"
+#include "queue/topic.h"
 
 #include <assert.h>
 
@@ -43,6 +44,12 @@ forget(struct state *s, const struct note *note)
         break;
     case NOTE_RUNS:
         mem_free(note->runs.old);
+        break;
+    case NOTE_TOPIC:
+        topic_forget(note);
+        break;
+    case NOTE_SUBSCRIPTION:
+        mem_free(note->subscription.old);
         break;
     case NOTE_TRIM:
         history_free(note->history.cut);
@@ -165,6 +172,13 @@ undo(struct state *s, const struct note *note)
     case NOTE_RUNS:
         mem_free(note->runs.queue->runs);
         note->runs.queue->runs = note->runs.old;
+        break;
+    case NOTE_TOPIC:
+        topic_undo(note);
+        break;
+    case NOTE_SUBSCRIPTION:
+        *note->subscription.fields = *note->subscription.old;
+        mem_free(note->subscription.old);
         break;
     case NOTE_LEVEL:
         s->level = note->level.old;

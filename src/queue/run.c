@@ -6,6 +6,7 @@
 #include "queue/journal_notes.h"
 #include "queue/level.h"
 #include "queue/sweep.h"
+#include "queue/trail.h"
 
 #include <assert.h>
 #include <string.h>
@@ -40,16 +41,26 @@ run_running(const struct queue *q, enum run_kind kind)
     return NULL;
 }
 
+const struct queue *
+run_source(const struct state *s, const struct queue *q, enum run_kind kind)
+{
+    const struct queue *dlq =
+        kind == RUN_REDRIVE && q->subscription != NULL ? queue_dead_target(s, q) : NULL;
+    return dlq == NULL ? q : dlq;
+}
+
 bool
 run_takes(const struct queue_run *run, const struct message *m)
 {
     struct record_sweep rule = {
-        .places = run->kind == RUN_REDRIVE ? SWEEP_DEAD : SWEEP_WAITING,
-        .reasons = run->reasons,
+        .places = run->kind == RUN_REDRIVE ? SWEEP_DEAD | SWEEP_WAITING : SWEEP_WAITING,
         .is_redrive = true,
         .key = slice_of(run->key, run->key_size),
     };
-    uint64_t since_ms = m->place == PLACE_DEAD ? m->dead_ms : m->ready_ms;
+    uint64_t since_ms = m->ready_ms;
+    if (run->kind == RUN_REDRIVE &&
+        (run->reasons >> trail_death(m, &since_ms) & 1) == 0 && run->reasons != 0)
+        return false;
     return m->fields.durability > 0 && since_ms < run->before_ms &&
            sweep_fits(&rule, m);
 }
@@ -59,7 +70,7 @@ run_destination(const struct state *s,
                 const struct queue_run *run,
                 const struct message *m)
 {
-    if (run->kind == RUN_REDRIVE)
+    if (m->place == PLACE_DEAD)
         return m->queue;
     return state_queue(s, run->target != 0 ? run->target : m->given.origin);
 }
@@ -70,7 +81,8 @@ void
 run_set(struct state *s, struct queue *q, const struct queue_run *run)
 {
     const struct queue_run *old = run_by_id(q, &run->id);
-    assert(s->level >= HF_LEVEL_RUNS);
+    assert(s->level >= HF_LEVEL_RUNS &&
+           (q->subscription != NULL || !run_is_replay(run->kind)));
     assert((run->state != RUN_RUNNING || run_running(q, run->kind) == old) &&
            "the entry does not fit: a second run of its kind");
     uint32_t count = count_runs(q);
@@ -120,7 +132,7 @@ run_step(struct state *s,
     for (; reader_left(&moves) > 0; moved++) {
         struct uuid id;
         read_copy(&moves, id.b, UUID_SIZE);
-        struct message *m = queue_message(q, &id);
+        struct message *m = queue_message(run_source(s, q, run->kind), &id);
         struct queue *to = m == NULL ? NULL : run_destination(s, run, m);
         assert(to != NULL && "the entry does not fit: no such message or queue");
         message_redrive(s, m, to, read_u64(&moves), now_ms);
@@ -149,6 +161,10 @@ run_encode(struct bytes *out, const struct queue_run *run)
     bytes_put_u8(out, (uint8_t)strlen(run->target_name));
     bytes_put(out, run->key, run->key_size);
     bytes_put_text(out, run->target_name);
+    if (run_is_replay(run->kind)) {
+        bytes_put_u64(out, run->from_ms);
+        cursor_encode(out, run->cursor);
+    }
 }
 
 static bool
@@ -184,6 +200,10 @@ run_decode(struct reader *r, struct queue_run *ret_run)
         read_copy(r, run.key, run.key_size);
         read_copy(r, run.target_name, name_size);
     }
+    if (run_is_replay(run.kind)) {
+        run.from_ms = read_u64(r);
+        run.cursor = cursor_decode(r);
+    }
     if (!is_sound || strlen(run.target_name) != name_size)
         r->bad = true;
     *ret_run = run;
@@ -216,6 +236,7 @@ image_run_get(struct state *s, struct queue *q, struct reader *r)
     struct queue_run run;
     run_decode(r, &run);
     if (!reader_done(r) || q == NULL || s->level < HF_LEVEL_RUNS ||
+        (run_is_replay(run.kind) && q->subscription == NULL) ||
         count_runs(q) == RUNS_KEPT || run_by_id(q, &run.id) != NULL ||
         (run.state == RUN_RUNNING && run_running(q, run.kind) != NULL))
         return ST_CORRUPT;
@@ -231,7 +252,5 @@ digest_runs(uint64_t h, const struct queue *q)
         return h;
     for (uint32_t i = 0; i < q->runs->count; i++)
         run_encode(&all, &q->runs->all[i]);
-    h = digest_mix_bytes(h, slice_of(all.data, all.size));
-    bytes_fini(&all);
-    return h;
+    return digest_mix_taken(h, &all);
 }

@@ -7,7 +7,8 @@
  * A step is one record and names its messages, so none is ever in both places or in
  * neither. The state says what a run is about and not how far the leader has looked: a
  * message that was moved is no longer part of the run, even when it comes back, so the
- * next leader looks from the beginning.
+ * next leader looks from the beginning. A replay has a cursor instead, and its steps are
+ * FEED records (queue/subscription.h).
  *
  * A queue has one running run of each kind at most, and keeps RUNS_KEPT in all. */
 #ifndef HF_QUEUE_RUN_H
@@ -31,7 +32,16 @@ const struct queue_run *run_by_age(const struct queue *q, uint32_t age);
 const struct queue_run *run_by_id(const struct queue *q, const struct uuid *id);
 const struct queue_run *run_running(const struct queue *q, enum run_kind kind);
 
-/* Whether m, which is in the run's queue, is part of the run. */
+static inline bool
+run_is_replay(enum run_kind kind)
+{
+    return kind == RUN_REPLAY || kind == RUN_DRY_REPLAY;
+}
+
+/* The queue whose messages a redrive or move of q takes: q, or its NAME.dlq. */
+const struct queue *
+run_source(const struct state *s, const struct queue *q, enum run_kind kind);
+/* Whether m, which is there, is part of the run. */
 bool run_takes(const struct queue_run *run, const struct message *m);
 /* Where the run moves m; NULL: that queue is not known or not there. */
 struct queue *run_destination(const struct state *s,

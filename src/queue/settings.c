@@ -75,6 +75,12 @@ static const struct setting_info table[SETTING_COUNT] = {
                           KEY_MODE_NONE, KEY_MODE_NONE},
     [SETTING_KEY_LIMIT] = {"key-limit", false, 1, LIMIT_MESSAGES, 1, 1},
     [SETTING_DELETE_UNUSED_SECS] = {"delete-unused-secs", false, 0, YEAR_SECS, 0, 0},
+    [SETTING_ARCHIVE_DAYS] = {"archive-days", false, 1, 365, 7, 7},
+    [SETTING_ARCHIVE_MAX_BYTES] = {"archive-max-bytes", false, 0, 4096 * GIB,
+                                   1024 * GIB, 1024 * GIB},
+    [SETTING_MAX_REPLAYS_PER_DAY] = {"max-replays-per-day", false, 0, 1000000, 0, 0},
+    [SETTING_MAX_REDRIVES_PER_DAY] = {"max-redrives-per-day", false, 0, 1000000, 0, 0},
+    [SETTING_NOTICE_SECS] = {"notice-secs", false, 1, DAY_SECS, 300, 300},
 };
 
 const struct setting_info *
@@ -184,22 +190,24 @@ settings_defaults(enum queue_tier tier, uint64_t memory_bytes, uint64_t *ret_val
 
 #define FORM_PAIRS 0x100 /* and how many */
 
-_Static_assert(SETTING_COUNT <= 32, "a set of settings is 32 bits");
+_Static_assert(SETTING_COUNT < 64, "a set of settings is 64 bits");
 
 unsigned
 settings_count(uint32_t level)
 {
     if (level < HF_LEVEL_PULL)
         return SETTING_MANUAL_COUNT;
-    return level < HF_LEVEL_LINKS ? SETTING_DELETE_UNUSED_SECS : SETTING_COUNT;
+    if (level < HF_LEVEL_LINKS)
+        return SETTING_DELETE_UNUSED_SECS;
+    return level < HF_LEVEL_TOPICS ? SETTING_ARCHIVE_DAYS : SETTING_COUNT;
 }
 
-uint32_t
+uint64_t
 settings_named(uint32_t level)
 {
     if (level < HF_LEVEL_PAIRS)
         return 0;
-    return (uint32_t)((UINT64_C(1) << settings_count(level)) - 1);
+    return (UINT64_C(1) << settings_count(level)) - 1;
 }
 
 uint32_t
@@ -213,7 +221,7 @@ settings_level(const uint64_t *values)
 }
 
 uint16_t
-settings_form(uint32_t named)
+settings_form(uint64_t named)
 {
     uint16_t count = 0;
     for (; named != 0; named &= named - 1)
@@ -222,7 +230,7 @@ settings_form(uint32_t named)
 }
 
 void
-settings_put(struct bytes *out, uint32_t named, const uint64_t *values)
+settings_put(struct bytes *out, uint64_t named, const uint64_t *values)
 {
     for (unsigned id = 0; named == 0 && id < SETTINGS_LISTED; id++)
         bytes_put_u64(out, values[id]);
@@ -235,7 +243,7 @@ settings_put(struct bytes *out, uint32_t named, const uint64_t *values)
 }
 
 static enum status
-get_pairs(struct reader *r, unsigned count, uint32_t *ret_named, uint64_t *ret_values)
+get_pairs(struct reader *r, unsigned count, uint64_t *ret_named, uint64_t *ret_values)
 {
     for (unsigned i = 0; i < count; i++) {
         uint8_t id = read_u8(r);
@@ -245,7 +253,7 @@ get_pairs(struct reader *r, unsigned count, uint32_t *ret_named, uint64_t *ret_v
         if (*ret_named >> id != 0) /* they ascend */
             return ST_CORRUPT;
         ret_values[id] = value;
-        *ret_named |= 1u << id;
+        *ret_named |= UINT64_C(1) << id;
     }
     return count == 0 ? ST_CORRUPT : ST_OK;
 }
@@ -254,7 +262,7 @@ enum status
 settings_get(struct reader *r,
              uint16_t form,
              enum queue_tier tier,
-             uint32_t *ret_named,
+             uint64_t *ret_named,
              uint64_t *ret_values)
 {
     unsigned count = form & (FORM_PAIRS - 1);

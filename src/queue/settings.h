@@ -46,6 +46,12 @@ enum setting_id {
     SETTING_KEY_LIMIT,
     /* From HF_LEVEL_LINKS on: */
     SETTING_DELETE_UNUSED_SECS, /* empty and without clients for so long; 0: it stays */
+    /* From HF_LEVEL_TOPICS on: */
+    SETTING_ARCHIVE_DAYS,         /* of a topic */
+    SETTING_ARCHIVE_MAX_BYTES,    /* the same; 0: it has no archive */
+    SETTING_MAX_REPLAYS_PER_DAY,  /* of a subscription; 0: any number */
+    SETTING_MAX_REDRIVES_PER_DAY, /* the same */
+    SETTING_NOTICE_SECS,          /* between two notices that dead letters have grown */
     SETTING_COUNT
 };
 
@@ -108,17 +114,17 @@ settings_defaults(enum queue_tier tier, uint64_t memory_bytes, uint64_t *ret_val
 /* How many settings a level has: the first ones. */
 unsigned settings_count(uint32_t level);
 /* Which settings are named at a level, a bit each; 0: they are a list. */
-uint32_t settings_named(uint32_t level);
+uint64_t settings_named(uint32_t level);
 /* The level that a cluster needs to keep such values (queue/level.h). */
 uint32_t settings_level(const uint64_t *values);
 /* What stands ahead of the queue's name and says how the settings after it stand. */
-uint16_t settings_form(uint32_t named);
-void settings_put(struct bytes *out, uint32_t named, const uint64_t *values);
+uint16_t settings_form(uint64_t named);
+void settings_put(struct bytes *out, uint64_t named, const uint64_t *values);
 /* ST_VERSION: a form or a setting that only a newer program knows. */
 enum status settings_get(struct reader *r,
                          uint16_t form,
                          enum queue_tier tier,
-                         uint32_t *ret_named,
+                         uint64_t *ret_named,
                          uint64_t *ret_values) MUST_USE;
 
 #endif

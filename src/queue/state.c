@@ -34,8 +34,8 @@ state_free(struct state *s)
         state_drop_volatile(s);
         journal_rollback(s);
     }
-    LIST_FOREACH_SAFE (node, &s->queues) {
-        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+    while (!list_is_empty(&s->queues)) { /* subscriptions before their topics */
+        struct queue *q = CONTAINER_OF(s->queues.head.prev, struct queue, in_state);
         unplace_queue(s, q);
         queue_unpin(s, q);
     }

@@ -61,7 +61,8 @@ struct state {
     struct tree access; /* access keys: queue/access.h */
     struct message_pool pool;
     uint32_t queue_count;
-    uint64_t messages_bytes;    /* of all queues: their counts.memory_bytes */
+    uint64_t messages_bytes;    /* of all queues, without shared blobs */
+    uint64_t shared_bytes;      /* those, each once */
     uint64_t dedups;            /* of all queues */
     uint32_t level;             /* what may be written: queue/level.h */
     uint32_t next_queue;        /* number of the next queue */

@@ -76,9 +76,10 @@ fault_of_message(const struct queue *q, const struct message *m, bool is_dead)
         return "is not what its id finds";
     if (!message_fields_are_good(&m->fields))
         return "has a field that is out of its range";
-    if (m->body->size !=
-        m->fields.body_size + m->fields.key_size + m->fields.attributes_size)
+    if (m->body->size != message_fields_blob_bytes(&m->fields))
         return "has a body and key of another size";
+    if (q->topic != NULL)
+        return "is in a topic";
     if (m->order >= q->next_order)
         return "has an order that the queue has not given yet";
     if (is_dead && m->fields.durability == 0)
@@ -98,6 +99,7 @@ count_message(struct walk *walk, const struct message *m)
     walk->counts.durable += m->fields.durability > 0;
     walk->counts.with_ttl += m->fields.ttl_ms > 0;
     walk->counts.memory_bytes += message_cost_bytes(m);
+    walk->counts.shared_bytes += message_shared_bytes(m);
     walk->waiting += m->place == PLACE_WAITING;
 }
 
@@ -241,6 +243,7 @@ check_counts(const struct walk *walk)
            check_count(walk, "durable messages", says->durable, is->durable) &&
            check_count(walk, "messages with a ttl", says->with_ttl, is->with_ttl) &&
            check_count(walk, "bytes", says->memory_bytes, is->memory_bytes) &&
+           check_count(walk, "shared bytes", says->shared_bytes, is->shared_bytes) &&
            check_count(walk, "saved sessions", says->saved_sessions,
                        is->saved_sessions) &&
            check_count(walk, "ids of messages", q->by_id.count, is->messages);
@@ -290,7 +293,7 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
                          q->number, last);
         last = q->number;
         count++;
-        bytes += q->counts.memory_bytes;
+        bytes += q->counts.memory_bytes - q->counts.shared_bytes;
         dedups += q->dedups.count;
         if (!check_queue(s, q, ret_fault))
             return false;

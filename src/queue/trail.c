@@ -126,6 +126,23 @@ trail_undo(struct message *m, const struct trail_event *lost)
     }
 }
 
+uint8_t
+trail_death(const struct message *m, uint64_t *ret_ms)
+{
+    *ret_ms = m->place == PLACE_DEAD ? m->dead_ms : m->ready_ms;
+    if (m->place == PLACE_DEAD || m->trail == NULL)
+        return m->dead_reason;
+    for (unsigned i = m->trail->count; i-- > 0;) {
+        for (enum dead_reason reason = DEAD_NACK; reason < DEAD_REASONS; reason++) {
+            if (m->trail->events[i].kind != trail_of_death(reason))
+                continue;
+            *ret_ms = m->trail->events[i].at_ms;
+            return (uint8_t)reason;
+        }
+    }
+    return 0;
+}
+
 struct blob *
 trail_get_text(const struct message *m)
 {

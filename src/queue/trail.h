@@ -50,6 +50,9 @@ const char *trail_name(uint8_t kind);
 const char *trail_reason(uint8_t kind);
 /* The kind that says so. */
 uint8_t trail_of_death(enum dead_reason reason);
+/* Why and when a dead letter died, also one that waits in another queue. When its trail
+ * no longer says: 0, and since when it waits. */
+uint8_t trail_death(const struct message *m, uint64_t *ret_ms);
 /* The last reason that a holder gave for its failure: a new reference, or NULL. */
 struct blob *trail_get_text(const struct message *m);
 /* May this be one? */

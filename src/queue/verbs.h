@@ -18,6 +18,13 @@ struct message *queue_publish(struct state *s,
                               struct queue *q,
                               const struct record_publish *publish,
                               struct blob *body);
+/* The same for one that comes again from an archive: it waits and expires like one that
+ * is redriven now. */
+struct message *queue_replay(struct state *s,
+                             struct queue *q,
+                             const struct record_publish *publish,
+                             struct blob *body,
+                             uint64_t now_ms);
 /* To the back of what the session holds. A durable one also makes it has_received; for
  * one of durability 0 the leader calls session_received() with its record. */
 void
@@ -36,7 +43,8 @@ void
 message_release(struct state *s, struct message *m, uint64_t order, uint64_t now_ms);
 /* A dead letter, of its own queue or one that waits in another: it waits in the queue
  * `to` like a new one. From level 2 on, its deliveries count from zero again; from
- * HF_LEVEL_RUNS on, so does the time until it expires. */
+ * HF_LEVEL_RUNS on, so does the time until it expires. When `to` has a copy of the
+ * message already (of a topic, or replayed), that one stands for both and m is gone. */
 void message_redrive(struct state *s,
                      struct message *m,
                      struct queue *to,

@@ -307,6 +307,7 @@ replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms)
         rlog_tick(r->rlog, now_ms);
     replica_watch_disk(r);
     try_epoch(r);
+    broker_set_quiet(r->broker, r->imaging.is_wanted);
     if (r->phase == PHASE_LEADING && !replica_is_handing_over(r))
         broker_tick(r->broker, now_ms, replica_latest_wall_ms(r));
 }

@@ -301,6 +301,7 @@ check_applying(struct slice entry)
     state_free(run.follower.state);
     journal_free(run.journal);
     bytes_fini(&run.entry);
+    bytes_fini(&run.leader.published);
 }
 
 int

@@ -6,7 +6,9 @@
 #include "queue/leased.h"
 #include "queue/level.h"
 #include "queue/run.h"
+#include "queue/subscription.h"
 #include "queue/sweep.h"
+#include "queue/topic.h"
 
 #include <string.h>
 
@@ -70,6 +72,80 @@ fit_publish(const struct queue *q, struct record_publish *publish)
     fit_bend_id(&publish->id);
     record_publish_set_body(publish, publish->key, publish->body);
     return bend_order(q, &publish->order) && queue_message(q, &publish->id) == NULL;
+}
+
+static struct slice
+last_published(const struct fit *fit)
+{
+    size_t size = fit->published.size;
+    return size == 0 ? slice_of(NULL, 0)
+                     : slice_of(fit->published.data + RECORD_HEADER_BYTES,
+                                size - RECORD_HEADER_BYTES);
+}
+
+/* Its kind is "a" or "b". */
+static bool
+fit_topic_publish(struct fit *fit, const struct queue *q, struct record *record)
+{
+    struct record_publish *p = &record->publish;
+    if (p->fields.durability == 0 || !fit_publish(q, p))
+        return false;
+    LIST_FOREACH (node, &q->topic->subscriptions)
+        if (!fit_publish(CONTAINER_OF(node, struct subscription, in_topic)->queue, p))
+            return false;
+    if (p->fields.received_ms < q->topic->last_ms)
+        p->fields.received_ms = q->topic->last_ms;
+    put_u64(fit->envelope, q->topic->end.sequence);
+    memcpy(fit->envelope + 8, p->body.size % 2 == 0 ? "\1a" : "\1b", 2);
+    p->envelope = slice_of(fit->envelope, sizeof fit->envelope);
+    p->fields.envelope_size = sizeof fit->envelope;
+    p->place = topic_next_place(q, p->fields.received_ms);
+    bytes_clear(&fit->published);
+    entry_begin(&fit->published, 0);
+    entry_add(&fit->published, record);
+    p->encoded = last_published(fit);
+    return true;
+}
+
+static bool
+is_just_made(const struct state *s, const struct queue *q)
+{
+    return s->level >= HF_LEVEL_TOPICS && q->created_ms > s->stamp_ms &&
+           q->counts.messages == 0 && q->topic == NULL && q->subscription == NULL;
+}
+
+static bool
+fit_subscription(const struct state *s,
+                 const struct queue *q,
+                 struct subscription_fields *fields)
+{
+    const struct queue *topic =
+        q->subscription != NULL ? q->subscription->topic : pick_queue(s, fields->topic);
+    if (topic->topic == NULL || topic->number > q->number ||
+        (q->subscription == NULL && !is_just_made(s, q)))
+        return false;
+    fields->topic = topic->number;
+    fields->cursor = topic_seek(topic->topic, fields->from_ms);
+    return true;
+}
+
+/* With the last message that was published to a topic. */
+static bool
+fit_feed(const struct fit *fit, const struct queue *q, struct record_feed *feed)
+{
+    const struct queue_run *run = run_running(q, RUN_REPLAY);
+    struct record_publish publish;
+    struct slice rest = feed->messages = last_published(fit);
+    if (q->subscription == NULL || topic_read_message(&rest, &publish) != ST_OK)
+        return false;
+    const struct message *m = queue_message(q, &publish.id);
+    feed->run = run == NULL ? (struct uuid){{0}} : run->id;
+    feed->cursor = q->subscription->topic->topic->end;
+    feed->order = q->next_order;
+    feed->count = 1;
+    return (m == NULL || m->place == PLACE_DEAD) &&
+           feed->order < RECORD_NUMBER_LIMIT / 2 &&
+           (!uuid_is_zero(&feed->run) || q->subscription->fields.is_behind);
 }
 
 /* Whether a record of this type may meet a message in this place. */
@@ -207,6 +283,7 @@ fit_run(const struct state *s, const struct queue *q, struct queue_run *run)
     fit_bend_id(&run->id);
     run->moved %= UINT32_MAX; /* steps add to it */
     return s->level >= HF_LEVEL_RUNS &&
+           (q->subscription != NULL || !run_is_replay(run->kind)) &&
            (run->state != RUN_RUNNING ||
             run_running(q, run->kind) == run_by_id(q, &run->id));
 }
@@ -221,12 +298,12 @@ fit_step(struct fit *fit, const struct queue *q, struct record_run_step *step)
     fit_bend_id(&id);
     fit_bend_id(&step->id);
     const struct queue_run *run = run_by_id(q, &step->id);
-    const struct message *m = queue_message(q, &id);
+    const struct message *m =
+        run == NULL ? NULL : queue_message(run_source(fit->state, q, run->kind), &id);
     if (run == NULL || run->state != RUN_RUNNING || m == NULL || !run_takes(run, m))
         return false;
     const struct queue *to = run_destination(fit->state, run, m);
-    if (to == NULL || (to != q && queue_message(to, &id) != NULL) ||
-        !bend_order(to, &order))
+    if (to == NULL || to->topic != NULL || !bend_order(to, &order))
         return false;
     memcpy(fit->move, id.b, UUID_SIZE);
     put_u64(fit->move + UUID_SIZE, order);
@@ -263,7 +340,16 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
 {
     switch (record->type) {
     case RECORD_PUBLISH:
-        return fit_publish(q, &record->publish);
+        return q->topic != NULL ? fit_topic_publish(fit, q, record)
+                                : fit_publish(q, &record->publish);
+    case RECORD_TOPIC_MAKE:
+        return is_just_made(fit->state, q);
+    case RECORD_TOPIC_TRIM:
+        return q->topic != NULL && record->count <= q->topic->count - q->topic->first;
+    case RECORD_SUBSCRIPTION_SET:
+        return fit_subscription(fit->state, q, &record->subscription);
+    case RECORD_FEED:
+        return fit_feed(fit, q, &record->feed);
     case RECORD_ASSIGN:
     case RECORD_ACK:
     case RECORD_NACK:
@@ -302,6 +388,8 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
         return fit_run(fit->state, q, &record->run);
     case RECORD_RUN_STEP:
         return fit_step(fit, q, &record->step);
+    case RECORD_QUEUE_DELETE:
+        return q->topic == NULL || q->topic->subscription_count == 0;
     case RECORD_STATS_ROW:
         return fit_row(fit, &record->stats.at_secs);
     case RECORD_USAGE_ROW:
@@ -312,7 +400,6 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_ACCESS_SET:
     case RECORD_ACCESS_DELETE:
     case RECORD_QUEUE_CREATE:
-    case RECORD_QUEUE_DELETE:
     case RECORD_LOGIN_SET:
     case RECORD_SETTINGS_SET:
     case RECORD_HISTORY_TRIM:

@@ -6,13 +6,16 @@
 #ifndef HF_TESTS_RECORDS_FIT_H
 #define HF_TESTS_RECORDS_FIT_H
 
+#include "queue/envelope.h"
 #include "queue/run.h"
 #include "queue/state.h"
 
 struct fit {
     struct state *state;
-    uint64_t row_secs;            /* of the last row */
-    uint8_t move[RUN_MOVE_BYTES]; /* what the last step of a run borrows */
+    uint64_t row_secs;                         /* of the last row */
+    uint8_t move[RUN_MOVE_BYTES];              /* what the last step of a run borrows */
+    uint8_t envelope[ENVELOPE_HEAD_BYTES + 1]; /* and the last publish to a topic */
+    struct bytes published; /* an entry with that one; the caller frees it */
 };
 
 /* Ids are made few, so that records meet each other. */

@@ -5,6 +5,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/calls.c tests/unit/broker/calls.h \
 	tests/unit/broker/model.c tests/unit/broker/model.h \
 	tests/unit/broker/model_events.c \
+	tests/unit/broker/news.c tests/unit/broker/news.h \
 	tests/unit/broker/test_access.c \
 	tests/unit/broker/test_batch.c \
 	tests/unit/broker/test_bounds.c \
@@ -20,9 +21,11 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_model.c \
 	tests/unit/broker/test_parcel.c \
 	tests/unit/broker/test_queues.c \
+	tests/unit/broker/test_replay.c \
 	tests/unit/broker/test_room.c \
 	tests/unit/broker/test_rows.c \
 	tests/unit/broker/test_runs.c \
 	tests/unit/broker/test_send.c \
+	tests/unit/broker/test_topics.c \
 	tests/unit/broker/world.c tests/unit/broker/world.h
 tests_unit_test_broker_LDADD = $(BROKER_LIBS) $(UNIT_LIBS)

@@ -26,6 +26,8 @@ main(void)
     srunner_add_suite(runner, suite_link());
     srunner_add_suite(runner, suite_lease());
     srunner_add_suite(runner, suite_send());
+    srunner_add_suite(runner, suite_topics());
+    srunner_add_suite(runner, suite_replay());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);
     srunner_free(runner);

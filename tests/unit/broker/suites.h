@@ -23,5 +23,7 @@ Suite *suite_room(void);
 Suite *suite_rows(void);
 Suite *suite_runs(void);
 Suite *suite_send(void);
+Suite *suite_topics(void);
+Suite *suite_replay(void);
 
 #endif

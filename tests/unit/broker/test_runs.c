@@ -322,17 +322,19 @@ suite_runs(void)
     TCase *tc = tcase_create("runs");
     tcase_add_loop_test(tc,
                         a_waiting_consumer_gets_what_comes_back_with_all_its_deliveries,
-                        0, RUN_KINDS);
-    tcase_add_loop_test(tc, a_run_keeps_its_rate_and_can_be_cancelled, 0, RUN_KINDS);
+                        RUN_REDRIVE, RUN_MOVE + 1);
+    tcase_add_loop_test(tc, a_run_keeps_its_rate_and_can_be_cancelled, RUN_REDRIVE,
+                        RUN_MOVE + 1);
     tcase_add_loop_test(tc, the_next_leader_goes_on_and_leaves_what_died_meanwhile, 0,
-                        RUN_KINDS);
+                        RUN_MOVE + 1);
     tcase_add_test(tc, a_step_waits_for_the_commit_of_the_one_before);
     tcase_add_test(tc, what_is_held_delayed_or_only_in_memory_stays);
     tcase_add_test(tc, a_run_waits_for_room_and_fails_in_the_end);
     tcase_add_test(tc, a_run_fails_when_messages_have_nowhere_to_go);
     tcase_add_test(tc, the_last_runs_and_the_running_one_are_kept_also_in_an_image);
     tcase_add_test(tc, calls_start_list_and_cancel_moves_of_dead_letter_queues);
-    tcase_add_loop_test(tc, retention_begins_again_with_a_redrive, 0, RUN_KINDS);
+    tcase_add_loop_test(tc, retention_begins_again_with_a_redrive, RUN_REDRIVE,
+                        RUN_MOVE + 1);
     tcase_add_test(tc, there_are_no_runs_below_their_level);
     suite_add_tcase(suite, tc);
     return suite;

@@ -34,6 +34,7 @@ world_fini(struct world *w)
     drop_flights(w);
     state_free(w->state);
     state_free(w->other);
+    bytes_fini(&w->archive);
 }
 
 void
@@ -105,6 +106,17 @@ world_take(struct world *w, bool *ret_is_sync)
     return flight;
 }
 
+static void
+archive(struct world *w, struct slice entry)
+{
+    struct entry_reader reader;
+    struct record record;
+    enum status status = entry_open(&reader, entry);
+    while (status == ST_OK && (status = entry_next(&reader, &record)) == ST_OK)
+        if (record.type == RECORD_PUBLISH && record.publish.place.is_archived)
+            bytes_put_slice(&w->archive, record.publish.encoded);
+}
+
 bool
 world_commit_one(struct world *w)
 {
@@ -114,6 +126,7 @@ world_commit_one(struct world *w)
     w->flight_count--;
     memmove(w->flights, w->flights + 1, w->flight_count * sizeof flight);
     state_apply(w->other, flight.index, blob_slice(flight.blob));
+    archive(w, blob_slice(flight.blob));
     broker_committed(w->b, flight.index);
     w->stamp_at_ms = w->now_ms;
     blob_put(flight.blob);

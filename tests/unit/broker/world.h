@@ -36,6 +36,7 @@ struct world {
     uint64_t seed;
     struct world_entry flights[WORLD_IN_FLIGHT];
     size_t flight_count;
+    struct bytes archive; /* of its one topic: what is committed, by position */
     struct world_conn conns[WORLD_CONNS]; /* by id, modulo WORLD_CONNS */
     char fault[STATE_FAULT_BYTES];        /* what world_check() found */
 };

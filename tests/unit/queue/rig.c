@@ -354,8 +354,13 @@ rig_sample(enum record_type type)
         record.session.capacity = 10;
     } else if (type == RECORD_REASON) {
         record.reason.text = slice_from_text("?"); /* any less is none */
-    } else if (type == RECORD_DEDUPS_FORGET) {
+    } else if (type == RECORD_DEDUPS_FORGET || type == RECORD_TOPIC_TRIM) {
         record.count = 12;
+    } else if (type == RECORD_SUBSCRIPTION_SET) {
+        record.subscription = (struct subscription_fields){
+            .topic = 3, .is_behind = true, .filter = {"a,b", "news/"}};
+    } else if (type == RECORD_FEED) {
+        record.feed = (struct record_feed){.cursor = {4711, 12}, .count = 3};
     } else if (type == RECORD_RUN_SET) {
         record.run = (struct queue_run){.total = 9, .key_size = 1, .target_name = "to"};
     } else if (type == RECORD_RUN_STEP) {

@@ -61,7 +61,7 @@ END_TEST
 static enum status
 read_settings(struct slice bytes, uint16_t form, uint64_t *ret_values)
 {
-    uint32_t named;
+    uint64_t named;
     struct reader r = reader_of(bytes);
     enum status status = settings_get(&r, form, TIER_DEV, &named, ret_values);
     ck_assert(status != ST_OK || reader_done(&r));
@@ -87,7 +87,7 @@ END_TEST
 START_TEST(pairs_that_no_program_of_ours_writes_are_refused)
 {
     uint64_t values[SETTING_COUNT];
-    ck_assert_int_eq(READ("\x20\x05", 0x101), ST_VERSION); /* a newer one */
+    ck_assert_int_eq(READ("\x3f\x05", 0x101), ST_VERSION); /* a newer one */
     ck_assert_int_eq(READ("\x03\x05", 0x201), ST_VERSION); /* a newer form */
     ck_assert_int_eq(READ("\x03\x05\x03\x05", 0x102), ST_CORRUPT);
     ck_assert_int_eq(READ("\x03\x05\x01\x05", 0x102), ST_CORRUPT);

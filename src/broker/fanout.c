@@ -1,0 +1,174 @@
+/* Fan-out. The record does not name who gets the message: every node finds that out from
+ * the filters. Only the leader can know who has no room, and says so in records before. */
+#include "broker/fanout.h"
+
+#include "broker/archive.h"
+#include "broker/feeder.h"
+#include "broker/inside.h"
+#include "queue/subscription.h"
+#include "queue/topic.h"
+
+#include <assert.h>
+#include <string.h>
+
+static struct subscription *
+subscription_at(const struct list_node *node)
+{
+    return CONTAINER_OF(node, struct subscription, in_topic);
+}
+
+/* With an archive a full subscription catches up later. Without one it would lose the
+ * message, so the publisher is told. */
+unsigned
+fanout_check(const struct broker *b,
+             const struct part *part,
+             const struct publish_fields *publish)
+{
+    struct labels labels = publish_labels(publish);
+    if (publish->has_bad_labels)
+        return FAILURE_LABELS;
+    if (b->is_full)
+        return FAILURE_NO_ROOM;
+    if (part->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0)
+        return 0;
+    LIST_FOREACH (node, &part->queue->topic->subscriptions) {
+        const struct subscription *sub = subscription_at(node);
+        if (subscription_takes(sub, &labels) && !subscription_has_room(b, sub->queue))
+            return FAILURE_QUEUE_FULL;
+    }
+    return 0;
+}
+
+/* Gives an order that none of those who get the message has used. */
+static uint64_t
+leave_full_ones_behind(struct broker *b,
+                       const struct topic *t,
+                       const struct labels *labels)
+{
+    uint64_t order = 1;
+    LIST_FOREACH (node, &t->subscriptions) {
+        const struct subscription *sub = subscription_at(node);
+        if (!subscription_takes(sub, labels))
+            continue;
+        if (subscription_has_room(b, sub->queue)) {
+            order = sub->queue->next_order > order ? sub->queue->next_order : order;
+            continue;
+        }
+        struct subscription_fields fields = sub->fields;
+        fields.is_behind = true;
+        fields.cursor = t->end;
+        subscription_decide(b, sub->queue, &fields, false);
+    }
+    return order;
+}
+
+static struct slice
+write_envelope(uint8_t out[ENVELOPE_BYTES],
+               uint64_t sequence,
+               const struct labels *labels)
+{
+    put_u64(out, sequence);
+    out[ENVELOPE_HEAD_BYTES - 1] = (uint8_t)labels->kind.size;
+    uint8_t *end =
+        mempcpy(out + ENVELOPE_HEAD_BYTES, labels->kind.data, labels->kind.size);
+    end = mempcpy(end, labels->path.data, labels->path.size);
+    return slice_of(out, (size_t)(end - out));
+}
+
+void
+fanout_publish(struct broker *b,
+               struct part *part,
+               const struct record_publish *publish,
+               const struct labels *labels)
+{
+    struct queue *q = part->queue;
+    const struct topic *t = q->topic;
+    uint8_t envelope[ENVELOPE_BYTES];
+    struct record record;
+    struct record_publish *p = &record.publish;
+    record.type = RECORD_PUBLISH;
+    record.queue = q->number;
+    *p = *publish;
+    if (p->fields.durability == 0) /* the archive is made of the log */
+        p->fields.durability = 1;
+    if (p->fields.received_ms < t->last_ms) /* by the clock of the leader before */
+        p->fields.received_ms = t->last_ms;
+    p->order = leave_full_ones_behind(b, t, labels);
+    p->envelope = write_envelope(envelope, t->end.sequence, labels);
+    p->fields.envelope_size = (uint16_t)p->envelope.size;
+    p->place = topic_next_place(q, p->fields.received_ms);
+
+    batch_begin(b, p->fields.durability == 2);
+    p->encoded = batch_add(b, part, &record);
+    topic_publish(b->state, q, p, subscription_waits_cb, b);
+    feeders_hear(b, q, p);
+    b->batches.copies += t->subscription_count;
+    if (topic_archive_bytes(t) > q->settings[SETTING_ARCHIVE_MAX_BYTES])
+        fanout_trim(b, part);
+}
+
+/* --- The bounds of the archive --- */
+
+/* Synced: nodes delete files when it is committed, and no power cut may take it back. */
+static void
+drop_segments(struct broker *b, struct queue *q, uint32_t count)
+{
+    struct record record;
+    record.type = RECORD_TOPIC_TRIM;
+    record.queue = q->number;
+    record.count = count;
+    batch_begin(b, true);
+    topic_trim(b->state, q, count);
+    batch_add(b, part_of(q), &record);
+}
+
+void
+fanout_trim(struct broker *b, struct part *part)
+{
+    struct queue *q = part->queue;
+    const struct topic *t = q->topic;
+    uint32_t count = 0;
+    for (; count < t->count - t->first && count < LIMIT_SWEEP_MESSAGES; count++) {
+        const struct archive_segment *segment = &t->segments[t->first + count];
+        if (t->end.position - segment->start.position <=
+                q->settings[SETTING_ARCHIVE_MAX_BYTES] &&
+            segment->last_ms + DAY_MS * q->settings[SETTING_ARCHIVE_DAYS] >=
+                b->clock.time_ms)
+            break;
+    }
+    if (count > 0)
+        drop_segments(b, q, count);
+}
+
+/* The topic that has the oldest segment of all, or NULL. */
+static struct queue *
+find_oldest(const struct state *s)
+{
+    struct queue *oldest = NULL;
+    uint64_t oldest_ms = UINT64_MAX;
+    LIST_FOREACH (node, &s->queues) {
+        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        const struct topic *t = q->topic;
+        if (t != NULL && t->first < t->count &&
+            t->segments[t->first].last_ms < oldest_ms) {
+            oldest = q;
+            oldest_ms = t->segments[t->first].last_ms;
+        }
+    }
+    return oldest;
+}
+
+uint64_t
+broker_shed_archives(struct broker *b, uint64_t size_bytes)
+{
+    uint64_t shed_bytes = 0;
+    assert(b->is_leading);
+    for (int i = 0; i < TURN_SHED && shed_bytes < size_bytes; i++) {
+        struct queue *q = find_oldest(b->state);
+        if (q == NULL)
+            break;
+        shed_bytes += q->topic->segments[q->topic->first].size_bytes;
+        drop_segments(b, q, 1);
+    }
+    return shed_bytes;
+}

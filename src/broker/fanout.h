@@ -1,0 +1,23 @@
+/* Fan-out: a publish to a topic, and what keeps its archive within its bounds. */
+#ifndef HF_BROKER_FANOUT_H
+#define HF_BROKER_FANOUT_H
+
+#include "parcel/parcel.h"
+
+struct broker;
+struct part;
+
+/* What publish_check() asks of a topic instead of room: 0 or a failure. */
+unsigned fanout_check(const struct broker *b,
+                      const struct part *part,
+                      const struct publish_fields *publish);
+/* Decides the publish; its order, envelope and place are made here. Subscriptions that have
+ * no room fall behind first. Those that have a consumer are left to dispatch_dirty(). */
+void fanout_publish(struct broker *b,
+                    struct part *part,
+                    const struct record_publish *publish,
+                    const struct labels *labels);
+/* Drops the segments that archive-days and archive-max-bytes leave no place for. */
+void fanout_trim(struct broker *b, struct part *part);
+
+#endif

@@ -1,0 +1,149 @@
+/* Topics and subscriptions are queues with one record more. All records of one are in the same
+ * entry, so no node ever has half of it. */
+#include "broker/topics.h"
+
+#include "broker/inside.h"
+#include "broker/operate.h"
+#include "broker/runner.h"
+#include "queue/level.h"
+
+#include <assert.h>
+#include <string.h>
+
+#define SUFFIX_BYTES (sizeof SUBSCRIPTION_DLQ_SUFFIX - 1)
+
+/* 0, or why this queue, as the last of so many, cannot be made. */
+static unsigned
+check(const struct broker *b, const struct queue_spec *spec, uint32_t count)
+{
+    assert(b->is_leading);
+    if (b->state->level < HF_LEVEL_TOPICS)
+        return FAILURE_LEVEL;
+    if (b->state->queue_count + count > LIMIT_QUEUES)
+        return FAILURE_QUEUES;
+    enum status status = operate_check_queue(b, spec);
+    if (status == ST_OK || status == ST_FULL)
+        return status == ST_OK ? 0 : FAILURE_NO_ROOM;
+    return status == ST_EXISTS ? FAILURE_NAME_TAKEN : FAILURE_NAME;
+}
+
+unsigned
+broker_create_topic(struct broker *b, const struct queue_spec *spec)
+{
+    unsigned code = check(b, spec, 1);
+    if (code != 0)
+        return code;
+    struct record record;
+    batch_pin(b);
+    record.type = RECORD_TOPIC_MAKE;
+    record.queue = operate_create_queue(b, spec)->number;
+    operate_decide(b, &record);
+    batch_unpin(b);
+    return 0;
+}
+
+void
+subscription_defaults(uint64_t *settings)
+{
+    settings[SETTING_LEASE_SECS] = 60;
+    settings[SETTING_MAX_DELIVERIES] = 5;
+    settings[SETTING_DLQ_RETENTION_SECS] = 14 * DAY_MS / 1000;
+    settings[SETTING_KEY_MODE] = KEY_MODE_ORDERED;
+}
+
+/* The subscription's limits, and none of its policies: nothing dies or is held back there. */
+static struct queue_spec
+spec_of_dlq(const struct queue_spec *of, char name[LIMIT_QUEUE_NAME_BYTES])
+{
+    struct queue_spec dlq = {.name = slice_of(name, of->name.size + SUFFIX_BYTES),
+                             .tier = of->tier};
+    memcpy(mempcpy(name, of->name.data, of->name.size), SUBSCRIPTION_DLQ_SUFFIX,
+           SUFFIX_BYTES);
+    dlq.logins[ROLE_ADMIN] = of->logins[ROLE_ADMIN];
+    settings_defaults(of->tier, 0, dlq.settings);
+    memcpy(dlq.settings, of->settings, SETTING_MANUAL_COUNT * sizeof *dlq.settings);
+    dlq.settings[SETTING_RETENTION_SECS] = of->settings[SETTING_DLQ_RETENTION_SECS];
+    dlq.settings[SETTING_DLQ_RETENTION_SECS] = of->settings[SETTING_DLQ_RETENTION_SECS];
+    return dlq;
+}
+
+static unsigned
+check_subscription(const struct broker *b,
+                   const struct subscription_spec *spec,
+                   const struct queue *topic)
+{
+    unsigned code = check(b, &spec->queue, 1);
+    if (code != 0)
+        return code;
+    if (spec->queue.name.size + SUFFIX_BYTES > LIMIT_QUEUE_NAME_BYTES)
+        return FAILURE_NAME;
+    if (topic == NULL || topic->topic == NULL)
+        return FAILURE_NO_TOPIC;
+    if (!filter_is_good(&spec->filter))
+        return FAILURE_TOPIC_FILTER;
+    if (topic->topic->subscription_count >= LIMIT_SUBSCRIPTIONS)
+        return FAILURE_SUBSCRIPTIONS;
+    return spec->from_ms == 0 || topic_reaches_back(b, topic, spec->from_ms)
+               ? 0
+               : FAILURE_RANGE;
+}
+
+unsigned
+broker_create_subscription(struct broker *b, const struct subscription_spec *spec)
+{
+    char dlq_name[LIMIT_QUEUE_NAME_BYTES];
+    const struct queue *topic = state_queue_by_name(b->state, spec->topic);
+    unsigned code = check_subscription(b, spec, topic);
+    if (code != 0)
+        return code;
+    struct queue_spec queue = spec->queue;
+    struct queue_spec dlq = spec_of_dlq(&queue, dlq_name);
+    code = check(b, &dlq, 2);
+    if (code != 0)
+        return code;
+    struct subscription_fields fields = {
+        .topic = topic->number,
+        .is_behind = spec->from_ms != 0,
+        .cursor = topic_seek(topic->topic, spec->from_ms),
+        .from_ms = spec->from_ms < b->clock.time_ms ? spec->from_ms : b->clock.time_ms,
+        .filter = spec->filter,
+    };
+    batch_pin(b);
+    queue.settings[SETTING_DEAD_LETTERS_TO] = operate_create_queue(b, &dlq)->number;
+    subscription_decide(b, operate_create_queue(b, &queue), &fields, true);
+    batch_unpin(b);
+    return 0;
+}
+
+unsigned
+broker_set_filter(struct broker *b, const struct queue *q, const struct filter *filter)
+{
+    if (q->subscription == NULL)
+        return FAILURE_NO_SUBSCRIPTION;
+    if (!filter_is_good(filter))
+        return FAILURE_TOPIC_FILTER;
+    struct subscription_fields fields = q->subscription->fields;
+    fields.filter = *filter;
+    subscription_decide(b, q, &fields, true);
+    return 0;
+}
+
+unsigned
+broker_set_paused(struct broker *b, const struct queue *q, bool is_paused)
+{
+    if (q->subscription == NULL)
+        return FAILURE_NO_SUBSCRIPTION;
+    struct subscription_fields fields = q->subscription->fields;
+    if (fields.is_paused == is_paused)
+        return 0;
+    if (!fields.is_behind)
+        fields.cursor = q->subscription->topic->topic->end;
+    fields.is_behind = true;
+    fields.is_paused = is_paused;
+    batch_pin(b);
+    subscription_decide(b, q, &fields, true);
+    runners_cancel(b, part_of(q));
+    runners_cancel(b, part_of(run_source(b->state, q, RUN_REDRIVE)));
+    batch_unpin(b);
+    return 0;
+}

@@ -1,0 +1,289 @@
+/* Topics: the catalogue of the archive, and the way of a publish to the subscriptions. */
+#include "queue/topic.h"
+
+#include "base/crc32c.h"
+#include "base/mem.h"
+#include "queue/dedup.h"
+#include "queue/digest.h"
+#include "queue/journal_notes.h"
+#include "queue/level.h"
+#include "queue/shared.h"
+#include "queue/subscription.h"
+
+#include <assert.h>
+
+#define HOUR_MS        3600000u
+/* A small archive has small segments, so that dropping one leaves most of it. */
+#define SEGMENTS_LEAST 8
+
+static uint64_t
+end_of(const struct archive_segment *segment)
+{
+    return segment->start.position + segment->size_bytes;
+}
+
+/* The first one that ends behind the position and at the time or later; or NULL. */
+static const struct archive_segment *
+search(const struct topic *t, uint64_t position, uint64_t from_ms)
+{
+    uint32_t low = t->first;
+    uint32_t high = t->count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (end_of(&t->segments[middle]) <= position ||
+            t->segments[middle].last_ms < from_ms)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low == t->count ? NULL : &t->segments[low];
+}
+
+const struct archive_segment *
+topic_segment_at(const struct topic *t, uint64_t position)
+{
+    const struct archive_segment *segment = search(t, position, 0);
+    return segment != NULL && segment->start.position <= position ? segment : NULL;
+}
+
+struct cursor
+topic_seek(const struct topic *t, uint64_t from_ms)
+{
+    const struct archive_segment *segment = search(t, 0, from_ms);
+    return segment == NULL ? t->end : segment->start;
+}
+
+uint64_t
+topic_archive_bytes(const struct topic *t)
+{
+    return t->first == t->count
+               ? 0
+               : t->end.position - t->segments[t->first].start.position;
+}
+
+struct archive_place
+topic_next_place(const struct queue *q, uint64_t received_ms)
+{
+    const struct topic *t = q->topic;
+    const struct archive_segment *last =
+        t->first == t->count ? NULL : &t->segments[t->count - 1];
+    uint64_t most_bytes = q->settings[SETTING_ARCHIVE_MAX_BYTES];
+    if (most_bytes == 0)
+        return (struct archive_place){.is_archived = false};
+    if (last == NULL || last->size_bytes >= ARCHIVE_SEGMENT_BYTES ||
+        last->size_bytes >= most_bytes / SEGMENTS_LEAST ||
+        last->first_ms / HOUR_MS != received_ms / HOUR_MS ||
+        last->start.sequence + last->count != t->end.sequence)
+        return (struct archive_place){true, 0, t->end.position};
+    return (struct archive_place){true, last->size_bytes, last->start.position};
+}
+
+/* --- Verbs --- */
+
+/* No note: a rollback takes the whole queue back, which is of the same entry. */
+void
+topic_make(struct state *s, struct queue *q)
+{
+    assert(s->level >= HF_LEVEL_TOPICS && q->counts.messages == 0);
+    assert(q->topic == NULL && q->subscription == NULL &&
+           "the entry does not fit: no plain queue");
+    q->topic = mem_calloc(1, sizeof *q->topic);
+    list_init(&q->topic->subscriptions);
+    q->topic->end.sequence = 1;
+    q->topic->since_ms = q->topic->last_ms = q->created_ms;
+}
+
+static struct note *
+note_topic(struct state *s, struct topic *t)
+{
+    struct note *note = journal_note(s, NOTE_TOPIC);
+    if (note == NULL)
+        return NULL;
+    note->topic.topic = t;
+    note->topic.end = t->end;
+    note->topic.last_ms = t->last_ms;
+    note->topic.since_ms = t->since_ms;
+    note->topic.crc = t->count == 0 ? 0 : t->segments[t->count - 1].crc;
+    return note;
+}
+
+static void
+add_segment(struct topic *t, const struct archive_segment *segment)
+{
+    if (t->count == t->capacity) {
+        t->capacity = t->capacity == 0 ? 4 : 2 * t->capacity;
+        t->segments = mem_realloc(t->segments, t->capacity * sizeof *segment);
+    }
+    t->segments[t->count++] = *segment;
+}
+
+static void
+add_to_catalogue(struct topic *t, const struct record_publish *publish)
+{
+    if (publish->place.offset == 0)
+        add_segment(t,
+                    &(struct archive_segment){.start = t->end, .first_ms = t->last_ms});
+    assert(t->count > t->first);
+    struct archive_segment *last = &t->segments[t->count - 1];
+    assert(last->start.position == publish->place.segment &&
+           last->size_bytes == publish->place.offset &&
+           "the entry does not fit: another place in the archive");
+    last->last_ms = t->last_ms;
+    last->count++;
+    last->size_bytes += (uint32_t)publish->encoded.size;
+    last->crc = crc32c(last->crc, publish->encoded.data, publish->encoded.size);
+    t->end.position = end_of(last);
+}
+
+void
+topic_publish(struct state *s,
+              struct queue *q,
+              const struct record_publish *publish,
+              void (*waits_cb)(void *ctx, struct message *m),
+              void *ctx)
+{
+    struct topic *t = q->topic;
+    struct envelope envelope = envelope_read(publish->envelope);
+    assert(envelope.sequence == t->end.sequence &&
+           publish->fields.received_ms >= t->last_ms &&
+           "the entry does not fit: not the topic's next message");
+    note_topic(s, t);
+    t->last_ms = publish->fields.received_ms;
+    if (publish->place.is_archived)
+        add_to_catalogue(t, publish);
+    else
+        t->since_ms = t->last_ms + 1;
+    t->end.sequence++;
+    if (publish->dedup.size > 0)
+        dedup_add(s, q, publish);
+
+    struct blob *blob = NULL;
+    LIST_FOREACH (node, &t->subscriptions) {
+        struct subscription *sub = CONTAINER_OF(node, struct subscription, in_topic);
+        if (!subscription_takes(sub, &envelope.labels))
+            continue;
+        blob = blob == NULL ? message_blob_new(publish, false) : blob_get(blob);
+        struct message *m = queue_publish(s, sub->queue, publish, blob);
+        if (waits_cb != NULL)
+            waits_cb(ctx, m);
+    }
+}
+
+static void
+remove_dropped(struct topic *t, uint32_t count)
+{
+    t->first -= count;
+    t->count -= count;
+    memmove(t->segments, t->segments + count, t->count * sizeof *t->segments);
+}
+
+void
+topic_trim(struct state *s, struct queue *q, uint32_t count)
+{
+    struct topic *t = q->topic;
+    assert(t != NULL && count > 0 && count <= t->count - t->first &&
+           "the entry does not fit: fewer segments");
+    struct note *note = note_topic(s, t);
+    t->first += count;
+    if (t->since_ms <= t->segments[t->first - 1].last_ms)
+        t->since_ms = t->segments[t->first - 1].last_ms + 1;
+    if (note != NULL)
+        note->topic.dropped = count;
+    else
+        remove_dropped(t, count);
+}
+
+/* --- The journal --- */
+
+void
+topic_forget(const struct note *note)
+{
+    if (note->topic.dropped > 0)
+        remove_dropped(note->topic.topic, note->topic.dropped);
+}
+
+void
+topic_undo(const struct note *note)
+{
+    struct topic *t = note->topic.topic;
+    if (t->end.position != note->topic.end.position) {
+        struct archive_segment *last = &t->segments[t->count - 1];
+        last->size_bytes = (uint32_t)(note->topic.end.position - last->start.position);
+        last->last_ms = note->topic.last_ms;
+        last->crc = note->topic.crc;
+        t->count -= --last->count == 0;
+    }
+    t->first -= note->topic.dropped;
+    t->end = note->topic.end;
+    t->last_ms = note->topic.last_ms;
+    t->since_ms = note->topic.since_ms;
+}
+
+/* --- Image and digest --- */
+
+void
+image_topic_put(struct bytes *out, const struct topic *t)
+{
+    cursor_encode(out, (struct cursor){topic_seek(t, 0).position, t->end.sequence});
+    bytes_put_u64(out, t->last_ms);
+    bytes_put_u64(out, t->since_ms);
+}
+
+void
+image_segment_put(struct bytes *out, const struct archive_segment *segment)
+{
+    cursor_encode(out, segment->start);
+    bytes_put_u64(out, segment->first_ms);
+    bytes_put_u64(out, segment->last_ms);
+    bytes_put_u32(out, segment->count);
+    bytes_put_u32(out, segment->size_bytes);
+    bytes_put_u32(out, segment->crc);
+}
+
+/* The archive is empty at first, and each segment moves its end. */
+enum status
+image_topic_get(struct state *s, struct queue *q, struct reader *r)
+{
+    if (q == NULL || s->level < HF_LEVEL_TOPICS || q->topic != NULL ||
+        q->subscription != NULL || q->counts.messages > 0)
+        return ST_CORRUPT;
+    topic_make(s, q);
+    struct topic *t = q->topic;
+    t->end = cursor_decode(r);
+    t->last_ms = read_u64(r);
+    t->since_ms = read_u64(r);
+    bool is_good = reader_done(r) && t->end.sequence > 0 &&
+                   t->last_ms < RECORD_TIME_LIMIT && t->since_ms <= t->last_ms + 1;
+    return is_good ? ST_OK : ST_CORRUPT;
+}
+
+enum status
+image_segment_get(struct queue *q, struct reader *r)
+{
+    struct topic *t = q == NULL ? NULL : q->topic;
+    struct archive_segment segment = {.start = cursor_decode(r)};
+    segment.first_ms = read_u64(r);
+    segment.last_ms = read_u64(r);
+    segment.count = read_u32(r);
+    segment.size_bytes = read_u32(r);
+    segment.crc = read_u32(r);
+    if (t == NULL || !reader_done(r) || segment.start.position != t->end.position ||
+        segment.count == 0 || segment.count > segment.size_bytes ||
+        segment.size_bytes > ARCHIVE_SEGMENT_BYTES + LIMIT_ENTRY_BYTES ||
+        segment.start.sequence + segment.count > t->end.sequence ||
+        segment.first_ms > segment.last_ms || segment.last_ms > t->last_ms)
+        return ST_CORRUPT;
+    add_segment(t, &segment);
+    t->end.position = end_of(&segment);
+    return ST_OK;
+}
+
+uint64_t
+digest_topic(uint64_t h, const struct topic *t)
+{
+    struct bytes all = {0};
+    image_topic_put(&all, t);
+    for (uint32_t i = t->first; i < t->count; i++)
+        image_segment_put(&all, &t->segments[i]);
+    return digest_mix_taken(h, &all);
+}

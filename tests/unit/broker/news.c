@@ -1,0 +1,159 @@
+/* News: reads are answered from world.archive, so only with what is committed. */
+#include "tests/unit/broker/news.h"
+
+#include "broker/archive.h"
+#include "queue/image.h"
+
+#include <check.h>
+#include <stdio.h>
+
+struct queue *
+news_queue(struct news *n, const char *name)
+{
+    return state_queue_by_name(n->w.state, slice_from_text(name));
+}
+
+void
+news_set(struct news *n, const char *name, enum setting_id id, uint64_t value)
+{
+    uint64_t batch;
+    struct record_settings_set change = {.count = 1, .items = {{id, value}}};
+    ck_assert_int_eq(
+        broker_set_settings(n->w.b, slice_from_text(name), &change, &batch), ST_OK);
+}
+
+unsigned
+news_create_topic(struct news *n)
+{
+    struct queue_spec spec;
+    world_spec(&spec, "news");
+    return broker_create_topic(n->w.b, &spec);
+}
+
+unsigned
+news_subscribe(struct news *n, const char *name, struct filter filter, uint64_t from_ms)
+{
+    struct subscription_spec spec = {
+        .topic = slice_from_text("news"), .filter = filter, .from_ms = from_ms};
+    world_spec(&spec.queue, name);
+    subscription_defaults(spec.queue.settings);
+    return broker_create_subscription(n->w.b, &spec);
+}
+
+void
+news_begin(struct news *n)
+{
+    uint64_t batch;
+    memset(n, 0, sizeof *n);
+    calls_begin(&n->w);
+    ck_assert_int_eq(broker_delete_queue(n->w.b, slice_from_text("demo"), &batch),
+                     ST_OK);
+    ck_assert_uint_eq(news_create_topic(n), 0);
+    ck_assert_uint_eq(news_subscribe(n, "demo", (struct filter){"", ""}, 0), 0);
+    world_commit(&n->w);
+}
+
+unsigned
+news_publish(struct news *n, const char *kind, const char *path, size_t body_bytes)
+{
+    static uint8_t zeros[1 << 20];
+    struct call *call = call_new(CALL_SEND, 1, slice_from_text("news"), 1);
+    struct publish_parts parts = {
+        .body = slice_of(zeros, body_bytes),
+        .key = slice_from_text("story"),
+        .labels = {slice_from_text(kind), slice_from_text(path)},
+    };
+    call->send[0].publish.fields.type = BODY_TEXT;
+    ck_assert(publish_set_parts(&call->send[0].publish, &parts));
+    broker_handle(n->w.b, &call->parcel);
+    return call->results[0].code; /* it waits among the effects */
+}
+
+void
+news_publish_many(struct news *n, int count)
+{
+    while (count-- > 0)
+        ck_assert_uint_eq(news_publish(n, "", "", 100), 0);
+    world_tick(&n->w, 1);
+    world_commit(&n->w);
+    world_drain(&n->w);
+}
+
+static void
+answer_reads(struct news *n)
+{
+    struct archive_read read;
+    while (broker_take_archive_read(n->w.b, &read)) {
+        size_t at = read.segment + read.offset;
+        ck_assert_uint_le(at + read.size_bytes, n->w.archive.size);
+        n->read_bytes += read.size_bytes;
+        n->suspects += read.is_suspect;
+        broker_archive_was_read(
+            n->w.b, read.id,
+            n->is_lost ? NULL
+                       : blob_copy(slice_of(n->w.archive.data + at, read.size_bytes)));
+    }
+}
+
+void
+news_pass(struct news *n, int turns)
+{
+    for (; turns > 0; turns--) {
+        world_tick(&n->w, 100);
+        answer_reads(n);
+        world_commit(&n->w);
+        answer_reads(n);
+    }
+    world_drain(&n->w);
+    ck_assert_pstr_eq(world_check(&n->w), NULL);
+}
+
+const char *
+news_consume(struct news *n)
+{
+    static char text[1024];
+    size_t size = 0;
+    text[1] = '\0';
+    for (;;) {
+        news_pass(n, 8);
+        struct call_handle handle = receive(&n->w);
+        if (handle.lease == 0)
+            return text + 1;
+        const struct message *m = queue_message(world_queue(&n->w), &handle.id);
+        size += (size_t)snprintf(text + size, sizeof text - size, " %s%u",
+                                 m->fields.is_replayed ? "r" : "",
+                                 (unsigned)envelope_of(m->body, &m->fields).sequence);
+        ck_assert_uint_lt(size, sizeof text);
+        ck_assert_uint_eq(delete_message(&n->w, &handle), 0);
+    }
+}
+
+unsigned
+news_start(struct news *n, struct run_spec spec)
+{
+    unsigned code = broker_start_run(n->w.b, world_queue(&n->w), &spec);
+    world_commit(&n->w);
+    return code;
+}
+
+/* The follower goes on with what was loaded. */
+size_t
+news_check_image(struct news *n)
+{
+    struct image_loader *loader = image_loader_new();
+    struct blob *piece;
+    size_t size = 0;
+    world_commit(&n->w);
+    struct image *image = image_begin(n->w.state);
+    image_step(image, UINT32_MAX);
+    for (; (piece = image_next(image)) != NULL; blob_put(piece)) {
+        size += piece->size;
+        ck_assert_int_eq(image_loader_feed(loader, blob_slice(piece)), ST_OK);
+    }
+    image_end(image);
+    state_free(n->w.other);
+    ck_assert_int_eq(image_loader_finish(loader, &n->w.other), ST_OK);
+    ck_assert_uint_eq(n->w.other->shared_bytes, n->w.state->shared_bytes);
+    ck_assert_pstr_eq(world_check(&n->w), NULL);
+    return size;
+}

@@ -1,0 +1,280 @@
+/* Tests of the replays, redrives and dead letters of subscriptions. */
+#include "broker/feeder.h"
+#include "tests/unit/broker/news.h"
+#include "tests/unit/broker/suites.h"
+
+static struct news n;
+
+static void
+setup(void)
+{
+    news_begin(&n);
+}
+
+static void
+teardown(void)
+{
+    news_check_image(&n);
+    calls_end(&n.w);
+}
+
+static const struct run_spec REPLAY = {.kind = RUN_REPLAY, .from_ms = WORLD_WALL_MS};
+static const struct run_spec REDRIVE = {.kind = RUN_REDRIVE};
+
+static void
+expect(enum run_state state, uint64_t moved, unsigned failure)
+{
+    const struct queue_run *run = run_by_age(world_queue(&n.w), 0);
+    ck_assert_int_eq(run->state, state);
+    ck_assert_uint_eq(run->moved, moved);
+    ck_assert_uint_eq(run->failure, failure);
+}
+
+/* So many are in the archive, and not in the subscription. */
+static void
+archive(int count)
+{
+    ck_assert_uint_eq(
+        broker_set_filter(n.w.b, world_queue(&n.w), &(struct filter){"x", ""}), 0);
+    news_publish_many(&n, count);
+    ck_assert_uint_eq(
+        broker_set_filter(n.w.b, world_queue(&n.w), &(struct filter){"", ""}), 0);
+}
+
+static void
+fail_on(int messages)
+{
+    news_pass(&n, 8);
+    for (int i = 0; i < 5 * messages; i++) {
+        struct call_handle handle = receive(&n.w);
+        ck_assert_uint_eq(settle_by(&n.w, CALL_EXTEND, &handle, 0, 0), 0);
+    }
+}
+
+static uint64_t
+dead_letters(void)
+{
+    return news_queue(&n, "demo.dlq")->counts.messages;
+}
+
+START_TEST(P2_a_range_has_its_beginning_and_not_its_end)
+{
+    for (int i = 0; i < 5; i++)
+        archive(1);
+    struct run_spec spec = {.kind = RUN_REPLAY,
+                            .from_ms = WORLD_WALL_MS + 1,
+                            .before_ms = WORLD_WALL_MS + 3};
+    ck_assert_uint_eq(news_start(&n, spec), 0);
+    ck_assert_str_eq(news_consume(&n), "r2 r3");
+    expect(RUN_FINISHED, 2, 0);
+    spec.from_ms += 3;
+    ck_assert_uint_eq(news_start(&n, spec), FAILURE_RANGE);
+    spec.from_ms = WORLD_WALL_MS - 8 * 24 * HOUR_MS;
+    ck_assert_uint_eq(news_start(&n, spec), FAILURE_RANGE);
+}
+END_TEST
+
+START_TEST(P4_a_replay_waits_for_a_message_that_is_still_there)
+{
+    archive(1);
+    news_publish_many(&n, 2);
+    archive(1);
+    ck_assert_uint_eq(news_start(&n, REPLAY), 0);
+    news_pass(&n, 50);
+    expect(RUN_RUNNING, 1, 0);
+    ck_assert_uint_eq(n.read_bytes, n.w.archive.size);
+    ck_assert_str_eq(news_consume(&n), "2 3 r1 r2 r3 r4");
+}
+END_TEST
+
+START_TEST(an_old_handle_does_not_act_on_the_replayed_copy)
+{
+    news_publish_many(&n, 1);
+    struct call_handle old = receive(&n.w);
+    for (int round = 0; round < 2; round++) {
+        ck_assert_uint_eq(delete_message(&n.w, &old), 0);
+        ck_assert_uint_eq(news_start(&n, REPLAY), 0);
+        news_pass(&n, 8);
+        struct call_handle handle = receive(&n.w);
+        ck_assert_uint_eq(delete_message(&n.w, &old), FAILURE_NO_LEASE);
+        old = handle;
+    }
+}
+END_TEST
+
+START_TEST(P5_a_replay_leaves_room_for_new_messages)
+{
+    archive(REPLAY_WAITING_MESSAGES + 500);
+    ck_assert_uint_eq(news_start(&n, REPLAY), 0);
+    news_pass(&n, 50);
+    expect(RUN_RUNNING, REPLAY_WAITING_MESSAGES, 0);
+    news_publish_many(&n, 1);
+    ck_assert_uint_eq(world_queue(&n.w)->counts.messages, REPLAY_WAITING_MESSAGES + 1);
+}
+END_TEST
+
+START_TEST(P7_the_next_leader_goes_on_from_what_is_committed)
+{
+    struct run_spec spec = REPLAY;
+    spec.rate = 10;
+    archive(6);
+    ck_assert_uint_eq(news_start(&n, spec), 0);
+    for (uint64_t round = 1; round <= 3; round++) {
+        news_pass(&n, 3);
+        news_check_image(&n);
+        world_tick(&n.w, 100);
+        expect(RUN_RUNNING, round + 1, 0);
+        world_fail_over(&n.w);
+        expect(RUN_RUNNING, round, 0);
+    }
+    ck_assert_str_eq(news_consume(&n), "r1 r2 r3 r4 r5 r6");
+}
+END_TEST
+
+START_TEST(P8_a_time_is_found_without_reading_the_archive_through)
+{
+    for (int hour = 0; hour < 50; hour++) {
+        archive(2);
+        world_tick(&n.w, HOUR_MS);
+    }
+    set_setting(&n.w, SETTING_RETENTION_SECS, 60); /* counts from the replay */
+    struct run_spec spec = {.kind = RUN_REPLAY,
+                            .from_ms = WORLD_WALL_MS + 30 * HOUR_MS,
+                            .before_ms = WORLD_WALL_MS + 31 * HOUR_MS};
+    ck_assert_uint_eq(news_start(&n, spec), 0);
+    ck_assert_str_eq(news_consume(&n), "r61 r62");
+    ck_assert_uint_le(n.read_bytes, n.w.archive.size / 25);
+}
+END_TEST
+
+START_TEST(P9_a_dry_replay_counts_and_gives_nothing)
+{
+    struct run_spec spec = {.kind = RUN_DRY_REPLAY, .from_ms = WORLD_WALL_MS};
+    archive(3000);
+    ck_assert_uint_eq(news_start(&n, spec), 0);
+    ck_assert_str_eq(news_consume(&n), "");
+    expect(RUN_FINISHED, 3000, 0);
+    spec.key = slice_from_text("another");
+    ck_assert_uint_eq(news_start(&n, spec), 0);
+    news_pass(&n, 8);
+    expect(RUN_FINISHED, 0, 0);
+}
+END_TEST
+
+static const size_t DAMAGED_AT[] = {0, 1, 3, 4, 20, 70, 150};
+
+START_TEST(damaged_bytes_are_given_to_nobody_and_the_replay_goes_on_after_their_repair)
+{
+    archive(3);
+    size_t at = n.w.archive.size / 3 + DAMAGED_AT[_i];
+    n.w.archive.data[at] ^= 0x10;
+    ck_assert_uint_eq(news_start(&n, REPLAY), 0);
+    ck_assert_str_eq(news_consume(&n), "r1");
+    ck_assert_uint_gt(n.suspects, 0);
+    n.w.archive.data[at] ^= 0x10;
+    ck_assert_str_eq(news_consume(&n), "r2 r3");
+}
+END_TEST
+
+START_TEST(S1_a_replay_fails_when_the_archive_cannot_be_read_or_is_dropped)
+{
+    archive(3);
+    n.is_lost = true;
+    ck_assert_uint_eq(news_start(&n, REPLAY), 0);
+    news_pass(&n, RUN_PATIENCE_MS / 100 + 10);
+    expect(RUN_FAILED, 0, FAILURE_ARCHIVE_READ);
+    ck_assert_uint_eq(news_start(&n, REPLAY), 0);
+    ck_assert_uint_gt(broker_shed_archives(n.w.b, 1), 0);
+    news_pass(&n, 1);
+    expect(RUN_FAILED, 0, FAILURE_ARCHIVE_GONE);
+}
+END_TEST
+
+START_TEST(L2_the_runs_of_a_day_are_counted_whoever_leads)
+{
+    const struct run_spec move = {.kind = RUN_MOVE};
+    set_setting(&n.w, SETTING_MAX_REPLAYS_PER_DAY, 2);
+    set_setting(&n.w, SETTING_MAX_REDRIVES_PER_DAY, 1);
+    for (int day = 0; day < 2; day++) {
+        ck_assert_uint_eq(news_start(&n, REPLAY), 0);
+        ck_assert_uint_eq(news_start(&n, REPLAY), FAILURE_RUNS);
+        ck_assert_uint_eq(news_start(&n, REDRIVE), 0);
+        news_pass(&n, 1);
+        ck_assert_uint_eq(news_start(&n, REPLAY), 0);
+        news_check_image(&n);
+        world_fail_over(&n.w);
+        news_pass(&n, 1);
+        ck_assert_uint_eq(news_start(&n, REPLAY), FAILURE_DAY_LIMIT);
+        ck_assert_uint_eq(news_start(&n, REDRIVE), FAILURE_DAY_LIMIT);
+        ck_assert_uint_eq(broker_start_run(n.w.b, news_queue(&n, "demo.dlq"), &move),
+                          FAILURE_DAY_LIMIT);
+        world_tick(&n.w, 24 * HOUR_MS);
+    }
+}
+END_TEST
+
+START_TEST(D7_a_dead_letter_is_kept_from_its_death)
+{
+    set_setting(&n.w, SETTING_DLQ_RETENTION_SECS, 7200);
+    news_publish_many(&n, 1);
+    world_tick(&n.w, 5 * HOUR_MS);
+    fail_on(1);
+    world_tick(&n.w, 2 * HOUR_MS - 1);
+    ck_assert_uint_eq(dead_letters(), 1);
+    world_tick(&n.w, 60000);
+    ck_assert_uint_eq(dead_letters(), 0);
+}
+END_TEST
+
+START_TEST(R3_a_redrive_of_some_happens_whole_or_not_at_all)
+{
+    const struct run_spec some = {.kind = RUN_REDRIVE, .most = 2};
+    news_publish_many(&n, 4);
+    fail_on(3);
+    ck_assert_uint_eq(broker_start_run(n.w.b, world_queue(&n.w), &some), 0);
+    world_fail_over(&n.w);
+    ck_assert_uint_eq(dead_letters(), 3);
+    ck_assert_uint_eq(news_start(&n, some), 0);
+    expect(RUN_FINISHED, 2, 0);
+    ck_assert_uint_eq(dead_letters(), 1);
+    ck_assert_str_eq(news_consume(&n), "4 1 2");
+}
+END_TEST
+
+START_TEST(a_dead_letter_and_its_replayed_copy_become_one_where_they_meet)
+{
+    news_publish_many(&n, 2);
+    fail_on(2);
+    ck_assert_uint_eq(news_start(&n, REPLAY), 0);
+    fail_on(1);
+    ck_assert_uint_eq(dead_letters(), 2);
+    ck_assert_uint_eq(news_start(&n, REDRIVE), 0);
+    ck_assert_str_eq(news_consume(&n), "r2 1");
+    ck_assert_uint_eq(dead_letters(), 0);
+}
+END_TEST
+
+Suite *
+suite_replay(void)
+{
+    Suite *suite = suite_create("replay");
+    TCase *tc = tcase_create("replay");
+    tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_add_test(tc, P2_a_range_has_its_beginning_and_not_its_end);
+    tcase_add_test(tc, P4_a_replay_waits_for_a_message_that_is_still_there);
+    tcase_add_test(tc, an_old_handle_does_not_act_on_the_replayed_copy);
+    tcase_add_test(tc, P5_a_replay_leaves_room_for_new_messages);
+    tcase_add_test(tc, P7_the_next_leader_goes_on_from_what_is_committed);
+    tcase_add_test(tc, P8_a_time_is_found_without_reading_the_archive_through);
+    tcase_add_test(tc, P9_a_dry_replay_counts_and_gives_nothing);
+    tcase_add_loop_test(
+        tc, damaged_bytes_are_given_to_nobody_and_the_replay_goes_on_after_their_repair,
+        0, sizeof DAMAGED_AT / sizeof DAMAGED_AT[0]);
+    tcase_add_test(tc, S1_a_replay_fails_when_the_archive_cannot_be_read_or_is_dropped);
+    tcase_add_test(tc, L2_the_runs_of_a_day_are_counted_whoever_leads);
+    tcase_add_test(tc, D7_a_dead_letter_is_kept_from_its_death);
+    tcase_add_test(tc, R3_a_redrive_of_some_happens_whole_or_not_at_all);
+    tcase_add_test(tc, a_dead_letter_and_its_replayed_copy_become_one_where_they_meet);
+    suite_add_tcase(suite, tc);
+    return suite;
+}

@@ -1,0 +1,248 @@
+/* Tests of topics and subscriptions: the fan-out, catching up, the bounds of the archive. */
+#include "base/crc32c.h"
+#include "broker/archive.h"
+#include "tests/unit/broker/news.h"
+#include "tests/unit/broker/suites.h"
+
+#include <stdio.h>
+
+static struct news n;
+
+static void
+setup(void)
+{
+    news_begin(&n);
+}
+
+static void
+teardown(void)
+{
+    news_check_image(&n);
+    calls_end(&n.w);
+}
+
+static const struct filter ALL = {"", ""};
+
+static uint64_t
+count_in(const char *name)
+{
+    return news_queue(&n, name)->counts.messages;
+}
+
+static const struct topic *
+topic(void)
+{
+    return news_queue(&n, "news")->topic;
+}
+
+static const struct subscription_fields *
+demo(void)
+{
+    return &world_queue(&n.w)->subscription->fields;
+}
+
+static void
+set_paused(bool is_paused)
+{
+    ck_assert_uint_eq(broker_set_paused(n.w.b, world_queue(&n.w), is_paused), 0);
+}
+
+static enum status
+delete_named(const char *name)
+{
+    uint64_t batch;
+    return broker_delete_queue(n.w.b, slice_from_text(name), &batch);
+}
+
+static const struct {
+    struct filter filter;
+    const char *gets;
+} FILTERS[] = {
+    {{"", ""}, "1 2 3 4"},  {{"article", ""}, "1 3"},
+    {{"art", ""}, ""},      {{"video,article", ""}, "1 2 3"},
+    {{"", "news/"}, "1 2"}, {{"article", "news/sport"}, "1"},
+};
+
+START_TEST(a_subscription_gets_what_its_filter_lets_pass)
+{
+    ck_assert_uint_eq(broker_set_filter(n.w.b, world_queue(&n.w), &FILTERS[_i].filter),
+                      0);
+    news_publish(&n, "article", "news/sport/1", 1);
+    news_publish(&n, "video", "news/sport", 1);
+    news_publish(&n, "article", "news", 1);
+    news_publish(&n, "", "", 1);
+    ck_assert_uint_eq(count_in("news"), 0);
+    ck_assert_str_eq(news_consume(&n), FILTERS[_i].gets);
+}
+END_TEST
+
+START_TEST(a_refusal_changes_nothing)
+{
+    create_queue(&n.w, "b.dlq");
+    ck_assert_uint_eq(news_create_topic(&n), FAILURE_NAME_TAKEN);
+    ck_assert_uint_eq(news_subscribe(&n, "b", ALL, 0), FAILURE_NAME_TAKEN);
+    ck_assert_uint_eq(news_subscribe(&n, "a b", ALL, 0), FAILURE_NAME);
+    ck_assert_uint_eq(news_subscribe(&n, "a", (struct filter){"x,", ""}, 0),
+                      FAILURE_TOPIC_FILTER);
+    ck_assert_uint_eq(news_subscribe(&n, "a", ALL, n.w.wall_ms + 5000), FAILURE_RANGE);
+    ck_assert_uint_eq(news_publish(&n, "a,b", "", 1), FAILURE_LABELS);
+    ck_assert_int_eq(delete_named("news"), ST_CONFLICT);
+    ck_assert_int_eq(delete_named("demo.dlq"), ST_CONFLICT);
+    ck_assert_uint_eq(broker_open_bytes(n.w.b), 0);
+}
+END_TEST
+
+START_TEST(a_hundred_subscriptions_share_one_body_in_log_memory_and_image)
+{
+    char name[16];
+    bool is_sync;
+    for (int i = 1; i < 100; i++) {
+        (void)snprintf(name, sizeof name, "s%d", i);
+        ck_assert_uint_eq(news_subscribe(&n, name, ALL, 0), 0);
+    }
+    size_t before = news_check_image(&n);
+    news_publish(&n, "", "", 100000);
+    ck_assert_uint_lt(world_take(&n.w, &is_sync)->blob->size, 100200);
+    ck_assert_uint_eq(count_in("s99"), 1);
+    ck_assert_uint_lt(n.w.state->shared_bytes + n.w.state->messages_bytes, 130000);
+    ck_assert_uint_lt(news_check_image(&n) - before, 110000);
+    for (int i = 1; i < 100; i++) {
+        (void)snprintf(name, sizeof name, "s%d", i);
+        ck_assert_int_eq(delete_named(name), ST_OK);
+    }
+    ck_assert_str_eq(news_consume(&n), "1");
+    ck_assert_uint_eq(n.w.state->shared_bytes + n.w.other->shared_bytes, 0);
+}
+END_TEST
+
+START_TEST(a_leader_takes_back_what_it_could_not_commit)
+{
+    news_publish_many(&n, 2);
+    news_publish(&n, "", "", 10);
+    ck_assert_uint_gt(broker_shed_archives(n.w.b, 1), 0);
+    ck_assert_uint_eq(news_subscribe(&n, "other", ALL, 0), 0);
+    set_paused(true);
+    news_publish(&n, "", "", 10);
+    ck_assert_int_eq(delete_named("demo"), ST_OK);
+    ck_assert_int_eq(delete_named("other"), ST_OK);
+    ck_assert_int_eq(delete_named("news"), ST_OK);
+    world_stop(&n.w);
+    world_lead(&n.w);
+    news_publish_many(&n, 1);
+    ck_assert_str_eq(news_consume(&n), "1 2 3");
+    ck_assert_uint_eq(topic()->segments[0].crc,
+                      crc32c(0, n.w.archive.data, n.w.archive.size));
+}
+END_TEST
+
+START_TEST(a_full_subscription_catches_up_in_order_and_holds_nobody_up)
+{
+    ck_assert_uint_eq(news_subscribe(&n, "other", ALL, 0), 0);
+    set_setting(&n.w, SETTING_MAX_MESSAGES, 2);
+    news_publish_many(&n, 7);
+    ck_assert_uint_eq(count_in("demo"), 2);
+    ck_assert_uint_eq(count_in("other"), 7);
+    ck_assert_uint_eq(subscription_lag(world_queue(&n.w)->subscription), 5);
+    news_check_image(&n);
+    world_fail_over(&n.w);
+    ck_assert_str_eq(news_consume(&n), "1 2 3 4 5 6 7");
+    ck_assert(!demo()->is_behind);
+}
+END_TEST
+
+START_TEST(a_resumed_subscription_becomes_live_though_publishing_never_rests)
+{
+    set_paused(true);
+    news_publish_many(&n, 3);
+    ck_assert_str_eq(news_consume(&n), "");
+    set_paused(false);
+    for (int i = 0; i < 4; i++) {
+        news_publish(&n, "", "", 10); /* not committed when the feeder looks */
+        news_pass(&n, 1);
+    }
+    ck_assert(!demo()->is_behind);
+    ck_assert_str_eq(news_consume(&n), "1 2 3 4 5 6 7");
+}
+END_TEST
+
+START_TEST(a_new_subscription_begins_at_a_time_also_with_messages_longer_than_a_read)
+{
+    ck_assert_int_eq(delete_named("demo"), ST_OK);
+    news_publish_many(&n, 2);
+    for (int i = 0; i < 3; i++)
+        news_publish(&n, "", "", i == 1 ? 5 : 3 * ARCHIVE_READ_BYTES);
+    ck_assert_uint_eq(news_subscribe(&n, "demo", ALL, n.w.wall_ms), 0);
+    news_publish_many(&n, 1);
+    ck_assert_str_eq(news_consume(&n), "3 4 5 6");
+    ck_assert_uint_eq(n.suspects, 0);
+}
+END_TEST
+
+START_TEST(P1_the_archive_keeps_what_nobody_wanted_for_its_days)
+{
+    ck_assert_int_eq(delete_named("demo"), ST_OK);
+    news_set(&n, "news", SETTING_DEFAULT_DURABILITY, 0);
+    news_publish_many(&n, 2);
+    world_tick(&n.w, HOUR_MS);
+    news_publish_many(&n, 3);
+    world_tick(&n.w, 167 * HOUR_MS - 1000);
+    ck_assert_uint_eq(topic_seek(topic(), 0).sequence, 1);
+    world_tick(&n.w, 60000);
+    ck_assert_uint_eq(news_subscribe(&n, "demo", ALL, WORLD_WALL_MS), FAILURE_RANGE);
+    ck_assert_uint_eq(news_subscribe(&n, "demo", ALL, topic()->since_ms), 0);
+    ck_assert_str_eq(news_consume(&n), "3 4 5");
+}
+END_TEST
+
+START_TEST(the_archive_keeps_to_its_bytes_and_who_is_behind_is_told_what_it_missed)
+{
+    news_set(&n, "news", SETTING_ARCHIVE_MAX_BYTES, 600);
+    set_paused(true);
+    news_publish_many(&n, 10);
+    ck_assert_uint_le(topic_archive_bytes(topic()), 600);
+    set_paused(false);
+    ck_assert_str_eq(news_consume(&n), "8 9 10");
+    ck_assert_uint_eq(demo()->missed, 7);
+}
+END_TEST
+
+START_TEST(without_an_archive_a_full_subscription_refuses_and_a_paused_one_misses)
+{
+    set_setting(&n.w, SETTING_MAX_MESSAGES, 1);
+    news_publish_many(&n, 1);
+    news_set(&n, "news", SETTING_ARCHIVE_MAX_BYTES, 0);
+    ck_assert_uint_eq(news_publish(&n, "", "", 1), FAILURE_QUEUE_FULL);
+    set_paused(true);
+    news_publish_many(&n, 2);
+    news_set(&n, "news", SETTING_ARCHIVE_MAX_BYTES, 1 << 20);
+    news_publish_many(&n, 1);
+    set_paused(false);
+    ck_assert_str_eq(news_consume(&n), "1 4");
+    ck_assert_uint_eq(demo()->missed, 2);
+}
+END_TEST
+
+Suite *
+suite_topics(void)
+{
+    Suite *suite = suite_create("topics");
+    TCase *tc = tcase_create("topics");
+    tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_add_loop_test(tc, a_subscription_gets_what_its_filter_lets_pass, 0,
+                        sizeof FILTERS / sizeof FILTERS[0]);
+    tcase_add_test(tc, a_refusal_changes_nothing);
+    tcase_add_test(tc, a_hundred_subscriptions_share_one_body_in_log_memory_and_image);
+    tcase_add_test(tc, a_leader_takes_back_what_it_could_not_commit);
+    tcase_add_test(tc, a_full_subscription_catches_up_in_order_and_holds_nobody_up);
+    tcase_add_test(tc,
+                   a_resumed_subscription_becomes_live_though_publishing_never_rests);
+    tcase_add_test(
+        tc, a_new_subscription_begins_at_a_time_also_with_messages_longer_than_a_read);
+    tcase_add_test(tc, P1_the_archive_keeps_what_nobody_wanted_for_its_days);
+    tcase_add_test(
+        tc, the_archive_keeps_to_its_bytes_and_who_is_behind_is_told_what_it_missed);
+    tcase_add_test(
+        tc, without_an_archive_a_full_subscription_refuses_and_a_paused_one_misses);
+    suite_add_tcase(suite, tc);
+    return suite;
+}
