@@ -32,10 +32,11 @@ SQS_LIBS = src/protocol/sqs/libsqs.a $(HTTP_LIBS)
 RLOG_LIBS = raft/librlog.a $(RAFT_LIBS) $(BASE_LIBS)
 DISK_LIBS = raft/offline/liboffline.a raft/disk/libdisk.a $(RLOG_LIBS)
 CLUSTER_LIBS = cluster/libcluster.a $(RLOG_LIBS) $(LIBUV_LIBS)
-REPLICA_LIBS = src/replica/libreplica.a raft/librlog.a $(RAFT_LIBS) $(BROKER_LIBS)
+ARCHIVE_LIBS = src/archive/disk/libdisk.a src/archive/libarchive.a $(QUEUE_LIBS)
+REPLICA_LIBS = src/replica/libreplica.a src/archive/libarchive.a raft/librlog.a $(RAFT_LIBS) $(BROKER_LIBS)
 NET_LIBS = src/net/libnet.a $(PROTOCOL_LIBS) $(LIBEVENT_LIBS)
 SERVER_LIBS = src/server/libserver.a src/control/libcontrol.a src/node/libnode.a src/auth/libauth.a \
-	src/net/libnet.a src/replica/libreplica.a cluster/libcluster.a \
+	src/net/libnet.a src/replica/libreplica.a src/archive/disk/libdisk.a src/archive/libarchive.a cluster/libcluster.a \
 	raft/offline/liboffline.a raft/disk/libdisk.a raft/librlog.a $(RAFT_LIBS) \
 	src/protocol/websocket/libwebsocket.a src/protocol/sqs/libsqs.a src/protocol/smq/libsmq.a \
 	src/protocol/amqp/libamqp.a src/protocol/http/libhttp.a src/protocol/content/libcontent.a src/wire/libwire.a \
@@ -60,6 +61,8 @@ include $(srcdir)/raft/files.mk
 include $(srcdir)/raft/disk/files.mk
 include $(srcdir)/raft/offline/files.mk
 include $(srcdir)/cluster/files.mk
+include $(srcdir)/src/archive/files.mk
+include $(srcdir)/src/archive/disk/files.mk
 include $(srcdir)/src/replica/files.mk
 include $(srcdir)/src/net/files.mk
 include $(srcdir)/src/auth/files.mk

@@ -18,6 +18,7 @@
 
 #include <uv.h>
 
+struct archive_thread;
 struct backup;
 struct control;
 struct directory_row;
@@ -42,6 +43,7 @@ struct node {
     uv_async_t bell; /* net mail, disk completions, verified passwords */
     uv_signal_t signals[3];
     struct disk *disk;
+    struct archive_thread *archive;
     struct replica *replica;
     struct cluster *cluster;
     struct net *net;

@@ -21,7 +21,9 @@
 #define LATE_ENVELOPE   130
 #define LATE_PLACE      131 /* in the archive; not in images */
 
-#define PLACE_BYTES 12
+#define PLACE_BYTES   12
+#define LATE_COUNT_AT 43 /* in a record, from its queue number on */
+#define LATE_AT       56
 
 struct late_blocks {
     struct slice attributes;
@@ -298,6 +300,25 @@ record_publish_get(struct reader *r,
                    ret_publish->order < RECORD_NUMBER_LIMIT &&
                    blocks.dedup.size <= DEDUP_BYTES;
     return is_good ? status : ST_CORRUPT;
+}
+
+bool
+record_publish_find_place(struct slice fields, struct archive_place *ret_place)
+{
+    if (fields.size < LATE_AT)
+        return false;
+    struct reader r = {.at = fields.data + LATE_AT, .end = slice_end(fields)};
+    for (uint8_t count = fields.data[LATE_COUNT_AT]; count > 0; count--) {
+        uint8_t number = read_u8(&r);
+        uint64_t value = read_varint(&r);
+        struct slice block = read_slice(&r, number >= LATE_BLOCKS ? value : 0);
+        if (number == LATE_PLACE && block.size == PLACE_BYTES) {
+            *ret_place = (struct archive_place){true, get_u32(block.data + 8),
+                                                get_u64(block.data)};
+            return true;
+        }
+    }
+    return false;
 }
 
 void

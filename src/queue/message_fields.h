@@ -133,6 +133,9 @@ enum status record_publish_get(struct reader *r,
                                const uint8_t *fields,
                                struct record_publish *ret_publish) MUST_USE;
 
+/* The place alone, without looking at checksums. False: it has none. */
+bool record_publish_find_place(struct slice fields, struct archive_place *ret_place);
+
 /* A message in an image but for its body and key, which stand after it. */
 void image_message_put(struct bytes *out, const struct message *m);
 

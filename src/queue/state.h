@@ -79,6 +79,7 @@ struct state {
     uint32_t image_mark;
     bool has_passed_on; /* follower: it has messages of durability 0 */
     bool is_heir;       /* and the next EPOCH is this node's own */
+    bool has_had_topic; /* also one that is gone: entries may be for an archive */
     bool has_damaged;   /* a message with a damaged body came once: a leader looks */
 };
 

@@ -78,6 +78,24 @@ topic_next_place(const struct queue *q, uint64_t received_ms)
     return (struct archive_place){true, last->size_bytes, last->start.position};
 }
 
+bool
+entry_next_archived(struct entry_reader *r, struct archived_record *ret_record)
+{
+    while (r->left > 0) {
+        const uint8_t *begin = r->reader.at;
+        uint8_t type = read_u8(&r->reader);
+        struct slice fields = read_slice(&r->reader, read_u32(&r->reader));
+        r->left = r->reader.bad ? 0 : r->left - 1;
+        if (type != RECORD_PUBLISH ||
+            !record_publish_find_place(fields, &ret_record->place))
+            continue;
+        ret_record->topic = get_u32(fields.data);
+        ret_record->encoded = slice_of(begin, (size_t)(r->reader.at - begin));
+        return true;
+    }
+    return false;
+}
+
 /* --- Verbs --- */
 
 /* No note: a rollback takes the whole queue back, which is of the same entry. */
@@ -87,6 +105,7 @@ topic_make(struct state *s, struct queue *q)
     assert(s->level >= HF_LEVEL_TOPICS && q->counts.messages == 0);
     assert(q->topic == NULL && q->subscription == NULL &&
            "the entry does not fit: no plain queue");
+    s->has_had_topic = true;
     q->topic = mem_calloc(1, sizeof *q->topic);
     list_init(&q->topic->subscriptions);
     q->topic->end.sequence = 1;

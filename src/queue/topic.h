@@ -61,6 +61,16 @@ struct archive_place topic_next_place(const struct queue *q, uint64_t received_m
 enum status topic_read_message(struct slice *bytes,
                                struct record_publish *ret_publish) MUST_USE;
 
+struct archived_record {
+    uint32_t topic;
+    struct archive_place place;
+    struct slice encoded; /* borrowed from the entry */
+};
+
+/* Instead of entry_next(), for an entry that a state has taken: the next record that goes
+ * into an archive; false: there is none. It decodes no more than it must. Any thread. */
+bool entry_next_archived(struct entry_reader *r, struct archived_record *ret_record);
+
 /* --- Verbs --- */
 
 /* A queue that has just been made becomes a topic. */

@@ -2,6 +2,7 @@
 noinst_LIBRARIES += src/replica/libreplica.a
 src_replica_libreplica_a_SOURCES = \
 	src/replica/agreement.c src/replica/agreement.h \
+	src/replica/archiving.c src/replica/archiving.h \
 	src/replica/disk.c \
 	src/replica/handover.c src/replica/handover.h \
 	src/replica/imaging.c src/replica/imaging.h \

@@ -39,7 +39,7 @@ imaging_begin(struct imaging *m, struct rlog *rlog, struct state *state)
 }
 
 bool
-imaging_go_on(struct imaging *m, struct rlog *rlog)
+imaging_go_on(struct imaging *m, struct rlog *rlog, bool may_finish)
 {
     struct blob *piece = NULL;
     if (m->image == NULL || rlog_snapshot_backlog_bytes(rlog) > IMAGE_BACKLOG_BYTES)
@@ -49,7 +49,7 @@ imaging_go_on(struct imaging *m, struct rlog *rlog)
         m->bytes += piece->size;
         rlog_snapshot_write(rlog, piece);
     }
-    if (!image_is_done(m->image))
+    if (!image_is_done(m->image) || !may_finish)
         return false;
     image_end(m->image);
     m->image = NULL;

@@ -28,7 +28,7 @@ bool imaging_is_due(const struct imaging *m, const struct rlog *rlog);
 /* state is at the log's last applied entry (asserted). False: not now. */
 bool imaging_begin(struct imaging *m, struct rlog *rlog, struct state *state);
 /* A bounded step; true when the image was handed to the log whole. */
-bool imaging_go_on(struct imaging *m, struct rlog *rlog);
+bool imaging_go_on(struct imaging *m, struct rlog *rlog, bool may_finish);
 void imaging_cancel(struct imaging *m, struct rlog *rlog);
 /* From restore_cb on: a new state out of the newest snapshot, at index, piece by piece.
  * Ends in anything but ST_AGAIN; one that was begun before is forgotten. */

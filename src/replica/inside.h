@@ -3,6 +3,7 @@
 #define HF_REPLICA_INSIDE_H
 
 #include "replica/agreement.h"
+#include "replica/archiving.h"
 #include "replica/handover.h"
 #include "replica/imaging.h"
 #include "replica/replica.h"
@@ -34,6 +35,7 @@ struct replica {
     struct handover handover;
     struct timekeeper time;
     struct agreement agreement;
+    struct archiving archiving;
     struct replica_callbacks callbacks;
     uint64_t id;
     uint64_t election_ms;

@@ -1,5 +1,6 @@
 /* Replica: what comes from the peers, and what they tell each other: the time, and what
  * they have applied. */
+#include "archive/frame.h"
 #include "broker/broker.h"
 #include "raft/rlog.h"
 #include "replica/inside.h"
@@ -143,5 +144,7 @@ replica_receive(
         return timekeeper_hear(&r->time, peer, blob_slice(body), now_ms);
     if (kind == AGREEMENT_FRAME)
         return agreement_hear(&r->agreement, peer, blob_slice(body));
+    if (kind == ARCHIVE_FRAME)
+        return archiving_receive(r, peer, body);
     return rlog_receive(r->rlog, peer, kind, body, now_ms);
 }

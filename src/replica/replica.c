@@ -140,6 +140,7 @@ apply_cb(void *ctx, const struct rlog_entry *entry)
     if (r->phase == PHASE_LEADING) {
         /* Ours: applied when it was proposed. */
         broker_committed(r->broker, entry->index);
+        archiving_applied(r, entry);
         return;
     }
     if (entry->type != RLOG_COMMAND) {
@@ -157,6 +158,7 @@ apply_cb(void *ctx, const struct rlog_entry *entry)
         stop_too_old(r);
         return;
     }
+    archiving_applied(r, entry);
     if (r->state->has_passed_on)
         r->passed_on_index = entry->index;
     if (r->phase == PHASE_CLAIMED && entry->index == r->epoch_index)
@@ -215,6 +217,7 @@ replica_open(const struct replica_options *options,
     r->now_ms = r->last_turn_ms = now_ms;
     r->own_wall_ms = own_wall_ms;
     r->role = RLOG_FOLLOWER;
+    r->archiving.worker = options->archive;
     r->state = state_new();
     r->broker = broker_new(r->state, &options->broker);
     const struct rlog_callbacks log_callbacks = {
@@ -248,6 +251,7 @@ replica_close(struct replica *r)
     imaging_cancel_load(&r->imaging);
     if (r->phase == PHASE_LEADING)
         stop_leading(r);
+    archiving_close(r);
     broker_free(r->broker);
     rlog_close(r->rlog);
     state_free(r->state);
@@ -306,10 +310,14 @@ replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms)
     if (now_ms >= rlog_deadline(r->rlog))
         rlog_tick(r->rlog, now_ms);
     replica_watch_disk(r);
+    if (r->archiving.is_active)
+        archiving_begin_turn(r);
     try_epoch(r);
     broker_set_quiet(r->broker, r->imaging.is_wanted);
     if (r->phase == PHASE_LEADING && !replica_is_handing_over(r))
         broker_tick(r->broker, now_ms, replica_latest_wall_ms(r));
+    if (r->archiving.is_active)
+        archiving_watch(r);
 }
 
 enum status
@@ -335,6 +343,7 @@ bool
 replica_takes_requests(const struct replica *r)
 {
     return !r->imaging.is_wanted && !r->has_waiting && !replica_is_handing_over(r) &&
+           r->archiving.waiting_bytes < ARCHIVING_BUSY_BYTES &&
            broker_open_bytes(r->broker) < LIMIT_ENTRY_BYTES;
 }
 
@@ -390,6 +399,7 @@ try_begin_image(struct replica *r)
     if (!is_settled || !imaging_begin(&r->imaging, r->rlog, r->state))
         return;
     r->is_image_watched = true;
+    archiving_sync(r);
     replica_event(r, "snapshot.begun", r->imaging.index);
 }
 
@@ -406,8 +416,11 @@ replica_end_turn(struct replica *r, uint64_t now_ms)
     try_epoch(r);
     replica_go_on_restoring(r);
     try_begin_image(r);
-    if (imaging_go_on(&r->imaging, r->rlog))
+    bool is_archived = r->archiving.synced == r->archiving.syncs; /* P5 */
+    if (imaging_go_on(&r->imaging, r->rlog, is_archived))
         replica_event(r, "snapshot.encoded", r->imaging.index);
+    if (r->archiving.is_active)
+        archiving_end_turn(r);
     replica_watch_agreement(r);
 }
 
@@ -437,7 +450,7 @@ replica_deadline(const struct replica *r)
     }
     if (r->phase == PHASE_CLAIMING && r->has_own_term)
         at = least(at, r->now_ms + LEADER_TURN_MS);
-    if (r->imaging.image != NULL)
+    if (r->imaging.image != NULL && !image_is_done(r->imaging.image))
         at = least(at, r->now_ms + 1);
     return least(at, replica_restore_deadline(r));
 }

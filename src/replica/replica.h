@@ -29,10 +29,13 @@
  *     was last heard more than E ago (E: the election timeout). It ends when a batch made
  *     after that is committed.
  *  P4 An image is begun only when nothing is submitted or open: the state is what is
- *     committed. */
+ *     committed.
+ *  P5 A snapshot is finished, and so the log trimmed, only when the archives have synced
+ *     all entries up to it. */
 #ifndef HF_REPLICA_REPLICA_H
 #define HF_REPLICA_REPLICA_H
 
+#include "archive/job.h"
 #include "broker/broker.h"
 #include "raft/rlog.h"
 
@@ -53,6 +56,8 @@ struct replica_callbacks {
 struct replica_options {
     struct rlog_options rlog;
     struct broker_options broker;
+    struct archive_worker
+        archive;             /* outlives the replica; all zero: no files are kept */
     uint64_t snapshot_bytes; /* log size that asks for a snapshot; default 64 MiB */
 };
 
@@ -73,8 +78,8 @@ replica_transfer(struct replica *r, uint64_t target, uint64_t now_ms) MUST_USE;
 /* Under way: no event may reach the broker. */
 bool replica_is_handing_over(const struct replica *r);
 
-/* What cluster.h's callbacks say. Frames: the log's, TIMEKEEPER_FRAME, and
- * AGREEMENT_FRAME (to be sent only to who takes it). */
+/* What cluster.h's callbacks say. Frames: the log's, TIMEKEEPER_FRAME, and two that are
+ * to be sent only to who takes them: AGREEMENT_FRAME and ARCHIVE_FRAME. */
 void replica_peer_up(struct replica *r, uint64_t peer, uint64_t now_ms);
 void
 replica_peer_down(struct replica *r, uint64_t peer, bool was_refused, uint64_t now_ms);
@@ -86,8 +91,8 @@ enum status replica_receive(struct replica *r,
 
 /* Moves time on; the begin of a turn. */
 void replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms);
-/* May requests be handed in now? No while too much waits for the log, an image is about
- * to begin, or leadership is handed over. */
+/* May requests be handed in now? No while too much waits for the log or the archives,
+ * an image is about to begin, or leadership is handed over. */
 bool replica_takes_requests(const struct replica *r);
 void replica_handle(struct replica *r, struct parcel *parcel); /* takes it */
 /* The end of a turn: open decisions become entries, the image goes on. */

@@ -26,6 +26,7 @@ put_in_force(struct replica *r, struct state *fresh)
     r->restore.old = old;
     r->last_applied = index;
     r->restore.total += r->restore.is_open;
+    archiving_restored(r);
     replica_event(r, "snapshot.restored", index);
 }
 

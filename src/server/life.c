@@ -2,6 +2,8 @@
  * parts call back. The turns of its loop are in turn.c. */
 #include "server/life.h"
 
+#include "archive/disk/thread.h"
+#include "archive/frame.h"
 #include "auth/known_logins.h"
 #include "base/mem.h"
 #include "control/control.h"
@@ -47,8 +49,10 @@ send_cb(void *ctx, uint64_t peer, const struct rlog_frame *frame)
     struct node *n = ctx;
     if (n->cluster == NULL)
         return;
-    if (frame->kind != AGREEMENT_FRAME ||
-        node_peer_takes(n, peer, CLUSTER_FEATURE_AGREEMENT))
+    uint64_t feature = frame->kind == AGREEMENT_FRAME ? CLUSTER_FEATURE_AGREEMENT
+                       : frame->kind == ARCHIVE_FRAME ? CLUSTER_FEATURE_ARCHIVE
+                                                      : 0;
+    if (feature == 0 || node_peer_takes(n, peer, feature))
         cluster_send(n->cluster, peer, frame);
 }
 
@@ -97,8 +101,11 @@ static void
 event_cb(void *ctx, const char *event, const char *fields)
 {
     (void)ctx;
-    log_event(strcmp(event, "chain.differs") == 0 ? LOG_ERROR : LOG_INFO, event, "%s",
-              fields);
+    if (strcmp(event, "archive.shed") == 0)
+        log_limited(LOG_WARN, event, "%s", fields);
+    else
+        log_event(strcmp(event, "chain.differs") == 0 ? LOG_ERROR : LOG_INFO, event,
+                  "%s", fields);
 }
 
 static void
@@ -249,6 +256,7 @@ open_replica(struct node *n)
                 .has_ipv4 = has_ipv4(c),
                 .random_cb = random_cb,
             },
+        .archive = archive_thread_worker(n->archive),
         .snapshot_bytes = node_snapshot_bytes(n),
     };
     const struct replica_callbacks callbacks = {
@@ -365,6 +373,8 @@ node_open(struct config *config, struct trouble *trouble, struct node **ret_node
     if (st == ST_OK)
         st = open_disk(n);
     if (st == ST_OK)
+        st = archive_thread_open(config->data_dir, ring, n, &n->archive);
+    if (st == ST_OK)
         st = open_replica(n);
     if (st == ST_OK)
         st = open_cluster(n);
@@ -415,6 +425,7 @@ node_close(struct node *n)
     (void)uv_run(&n->loop, UV_RUN_NOWAIT);
     replica_close(n->replica);
     n->replica = NULL;
+    archive_thread_close(n->archive); /* while the directory is still locked */
     if (disk_close(n->disk, !n->is_failed) != ST_OK)
         log_event(LOG_ERROR, "disk.close_failed", "consequence=%s",
                   log_quote("the next start counts as after a crash"));

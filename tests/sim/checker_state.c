@@ -269,7 +269,8 @@ checker_is_quiet(struct sim *s)
         if (index == 0)
             index = log.applied_index;
         if (log.applied_index != index || log.last_index != index ||
-            replica_state(n->replica)->applied != index)
+            replica_state(n->replica)->applied != index ||
+            sim_archive_difference(n) != NULL)
             return false;
     }
     return true;

@@ -4,6 +4,7 @@
 # puts mutant_wrap.c in between.
 check_PROGRAMS += tests/sim/holdfast-sim
 tests_sim_holdfast_sim_SOURCES = \
+	tests/sim/archive.c tests/unit/archive/memfiles.c tests/unit/archive/memfiles.h \
 	tests/sim/checker.c tests/sim/checker.h \
 	tests/sim/checker_hold.c \
 	tests/sim/checker_links.c \
@@ -61,5 +62,5 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 tests_sim_holdfast_sim_LDADD = tests/sim/libsmall.a $(BROKER_LIBS) $(RAFT_LIBS)
 
 check_LIBRARIES += tests/sim/libsmall.a
-tests_sim_libsmall_a_SOURCES = $(src_replica_libreplica_a_SOURCES) $(raft_librlog_a_SOURCES)
+tests_sim_libsmall_a_SOURCES = $(src_replica_libreplica_a_SOURCES) $(src_archive_libarchive_a_SOURCES) $(raft_librlog_a_SOURCES)
 tests_sim_libsmall_a_CPPFLAGS = $(tests_sim_holdfast_sim_CPPFLAGS)

@@ -157,6 +157,7 @@ open_replica(struct sim *s, struct sim_node *n)
                 .random_cb = random_cb,
                 .random_ctx = n,
             },
+        .archive = sim_archive_open(n),
         .snapshot_bytes = 30000,
     };
     const struct replica_callbacks callbacks = {
@@ -212,6 +213,7 @@ sim_node_kill(struct sim *s, struct sim_node *n, bool is_machine)
     replica_close(n->replica);
     n->replica = NULL;
     sim_disk_stop(n->disk, is_machine);
+    sim_archive_stop(s, n, is_machine);
     sim_links_update(s);
 }
 
@@ -223,16 +225,6 @@ sim_node_set_aside(struct sim *s, struct sim_node *n)
     n->is_crashed = n->is_blank = true;
     n->fatal_count = 0;
     s->counts.rejoins++;
-}
-
-void
-sim_node_set_clock(struct sim *s, struct sim_node *n, int64_t skew_ms)
-{
-    n->clock_skew_ms = skew_ms;
-    if (skew_ms < s->skew_least_ms)
-        s->skew_least_ms = skew_ms;
-    if (skew_ms > s->skew_most_ms)
-        s->skew_most_ms = skew_ms;
 }
 
 static bool
@@ -414,7 +406,9 @@ after_turn(struct sim *s, struct sim_node *n)
     watch(s, n);
     if (s->now_us > n->started_us + 3000000)
         n->fatal_count = 0;
-    uint64_t at = replica_deadline(n->replica);
+    uint64_t at = sim_archive_work(s, n);
+    if (replica_deadline(n->replica) < at)
+        at = replica_deadline(n->replica);
     uint64_t now = sim_node_now_ms(s);
     uint64_t delay_us = at > now ? (at - now) * 1000 : 200;
     if (delay_us > 1000000)

@@ -161,6 +161,7 @@ clear_away(struct sim *s)
         n->is_crashed = n->is_blank = n->is_joining = n->is_failing = false;
         sim_log(s, "n%u is deleted", n->id);
         sim_disk_wipe(n->disk, true);
+        sim_archive_wipe(n);
         oracle_forget(s->oracle, n);
     }
 }
@@ -173,6 +174,7 @@ bring_up(struct sim *s, struct sim_node *n)
     if (n->is_alive)
         return;
     sim_disk_wipe(n->disk, true);
+    sim_archive_wipe(n);
     n->is_joining = true;
     sim_node_start(s, n);
 }

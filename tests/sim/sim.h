@@ -115,6 +115,7 @@ struct sim_counts {
     uint64_t calls, leased, repeated, moved, linked;
 };
 
+struct sim_archive;  /* archive.c */
 struct sim_disk;     /* disk.c */
 struct sim_conn;     /* conn.h */
 struct sim_client;   /* client.h */
@@ -152,6 +153,7 @@ struct sim_node {
     uint64_t turn_number;   /* of the TURN event that counts */
     uint64_t turn_at_us;    /* when that one is due */
     struct sim_disk *disk;
+    struct sim_archive *archive;
     struct replica *replica;
     struct list parcels; /* requests that have arrived (struct parcel.in_queue) */
     bool is_linked[SIM_NODES_MAX + 1];        /* our sending link to that node is up */
@@ -213,6 +215,7 @@ uint64_t sim_random(struct sim *s);
 uint64_t sim_range(struct sim *s, uint64_t least, uint64_t most);
 bool sim_chance(struct sim *s, uint32_t permille);
 void sim_push(struct sim *s, uint64_t at_us, const struct sim_event *event);
+void sim_node_set_clock(struct sim *s, struct sim_node *n, int64_t skew_ms);
 /* A line of the trace: of a node, or (sim_say) of a client. */
 void sim_log(struct sim *s, const char *format, ...) PRINTF_LIKE(2, 3);
 void sim_say(struct sim *s, const char *format, ...) PRINTF_LIKE(2, 3);
@@ -257,6 +260,16 @@ uint64_t sim_disk_last(const struct sim_disk *d);     /* index of the last entry
 /* The newest members in log and snapshot; returns the index of their entry, or 0. */
 uint64_t sim_disk_members(const struct sim_disk *d, struct rlog_members *ret_members);
 
+/* archive.c */
+struct archive_worker sim_archive_open(struct sim_node *n); /* before each start */
+/* After each turn; gives the node's time at which it wants the next. */
+uint64_t sim_archive_work(struct sim *s, struct sim_node *n);
+void sim_archive_stop(struct sim *s, struct sim_node *n, bool is_machine);
+void sim_archive_wipe(struct sim_node *n); /* of one that is down */
+/* How its files differ from its catalogue, or NULL; at the end that is a violation. */
+const char *sim_archive_difference(struct sim_node *n);
+void sim_archives_finish(struct sim *s);
+
 /* link.c */
 void sim_link_send(struct sim *s,
                    uint32_t from,
@@ -276,7 +289,6 @@ void sim_node_event(struct sim *s, struct sim_node *n, struct sim_event *event);
 void sim_node_die(struct sim *s, struct sim_node *n);
 /* Its data is set aside: blank, and gated until it has caught up. */
 void sim_node_set_aside(struct sim *s, struct sim_node *n);
-void sim_node_set_clock(struct sim *s, struct sim_node *n, int64_t skew_ms);
 struct sim_node *sim_leader(struct sim *s);  /* one that serves, or NULL */
 struct queue *sim_queue(struct sim_node *n); /* the queue in its state, or NULL */
 

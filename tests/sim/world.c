@@ -225,6 +225,16 @@ dispatch(struct sim *s, struct sim_event *e)
     }
 }
 
+void
+sim_node_set_clock(struct sim *s, struct sim_node *n, int64_t skew_ms)
+{
+    n->clock_skew_ms = skew_ms;
+    if (skew_ms < s->skew_least_ms)
+        s->skew_least_ms = skew_ms;
+    if (skew_ms > s->skew_most_ms)
+        s->skew_most_ms = skew_ms;
+}
+
 static void
 open_world(struct sim *s)
 {
@@ -258,6 +268,7 @@ close_world(struct sim *s)
         if (s->nodes[i].is_alive)
             sim_node_kill(s, &s->nodes[i], false);
         sim_disk_free(s->nodes[i].disk);
+        sim_archive_wipe(&s->nodes[i]);
     }
     while (s->heap_count > 0) {
         struct sim_event e = pop(s);
@@ -350,6 +361,7 @@ sim_run(const struct sim_options *options, struct sim_result *ret_result)
     sim_push(s, heal_us + SIM_QUIET_US, &(struct sim_event){.type = EVENT_END});
     run_events(s);
     checker_finish(s->checker, s);
+    sim_archives_finish(s);
     s->counts.virtual_ms = s->now_us / 1000;
     s->counts.events = s->event_count;
     s->counts.entries = oracle_entries(s->oracle);

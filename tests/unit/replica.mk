@@ -4,10 +4,12 @@ tests_unit_test_replica_SOURCES = \
 	tests/unit/replica/main.c \
 	tests/unit/replica/suites.h \
 	tests/unit/replica/test_agreement.c \
+	tests/unit/replica/test_archiving.c \
 	tests/unit/replica/test_disk.c \
 	tests/unit/replica/test_replica.c \
 	tests/unit/replica/test_timekeeper.c \
 	tests/unit/replica/three.c tests/unit/replica/three.h \
+	tests/unit/archive/memfiles.c tests/unit/archive/memfiles.h \
 	tests/unit/raft/memdisk.c \
 	tests/unit/raft/memdisk.h
 tests_unit_test_replica_LDADD = $(REPLICA_LIBS) $(UNIT_LIBS)

@@ -10,6 +10,7 @@ main(void)
     srunner_add_suite(runner, replica_disk_suite());
     srunner_add_suite(runner, agreement_suite());
     srunner_add_suite(runner, timekeeper_suite());
+    srunner_add_suite(runner, archiving_suite());
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);
     srunner_free(runner);

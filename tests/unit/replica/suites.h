@@ -5,6 +5,7 @@
 #include <check.h>
 
 Suite *agreement_suite(void);
+Suite *archiving_suite(void);
 Suite *replica_disk_suite(void);
 Suite *replica_suite(void);
 Suite *timekeeper_suite(void);

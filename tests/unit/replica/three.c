@@ -82,6 +82,7 @@ one_open(struct one *n)
                  .grace_ms = 30000,
                  .seed = n->id},
         .broker = {.seed = n->id},
+        .archive = n->archive,
     };
     const struct replica_callbacks callbacks = {.send_cb = send_cb,
                                                 .route_cb = route_cb,

@@ -17,7 +17,8 @@ struct one {
     uint64_t id;
     struct memdisk disk;
     struct replica *replica;
-    int64_t skew_ms; /* of its wall clock */
+    struct archive_worker archive; /* from its next start on */
+    int64_t skew_ms;               /* of its wall clock */
     bool is_serving;
     bool may_fail;   /* a fatal error stops the node and not the test */
     bool has_failed; /* it takes part in nothing any more */

@@ -1,0 +1,123 @@
+/* Keeper: comparing files with the catalogue. Suspects are checked at once, and so is a
+ * segment before its first read. The scrub reads all files slowly, the newest of a topic
+ * first: after the start, and again a day after each round. */
+#include "archive/inside.h"
+#include "base/crc32c.h"
+
+#define SCRUB_BYTES_PER_MS 4096
+#define SCRUB_FILE_MS      10 /* for each file, however small */
+#define SCRUB_PAUSE_MS     86400000
+#define WANTED_MS          10000
+
+bool
+check_file(struct keeper *k, const struct listed_segment *listed)
+{
+    uint32_t crc = 0;
+    for (uint32_t at = 0; at < listed->size_bytes;) {
+        uint32_t size = listed->size_bytes - at;
+        if (size > sizeof k->buffer)
+            size = sizeof k->buffer;
+        if (k->files.read(k->files.ctx, listed->name, at, size, k->buffer) != ST_OK)
+            return false;
+        crc = crc32c(crc, k->buffer, size);
+        at += size;
+    }
+    return crc == listed->crc;
+}
+
+bool
+check_segment(struct keeper *k,
+              struct kept_segment *s,
+              const struct listed_segment *listed)
+{
+    if (s->sure_from > listed->size_bytes)
+        return false; /* the next listing will cover what is in doubt */
+    segment_measure(k, s);
+    bool is_short = s->file_bytes < s->end;
+    if (!is_short && check_file(k, listed)) {
+        if (s->state != SEGMENT_WHOLE)
+            write_sync_soon(k, s);
+        if (k->view.is_current && s->file_bytes > s->end)
+            segment_cut(k, s, s->end);
+        s->sure_from = 0;
+        segment_enter(k, s, SEGMENT_WHOLE);
+        return true;
+    }
+    if (s->state < SEGMENT_MISSING) {
+        s->sure_from = is_short ? s->end : listed->size_bytes;
+        k->status.damaged_total++;
+        segment_event(k, s, "archive.damaged", "it is fetched from another node");
+        segment_enter(k, s, SEGMENT_MISSING);
+    }
+    return false;
+}
+
+/* K1. */
+static bool
+may_read(struct keeper *k, struct kept_segment *s, const struct archive_read *read)
+{
+    if (read->is_suspect && s->state < SEGMENT_MISSING && s->sure_from <= read->offset)
+        segment_doubt(k, s, read->offset + read->size_bytes);
+    if (read->offset >= s->sure_from && !read->is_suspect)
+        return true;
+    if (s->state < SEGMENT_MISSING)
+        return check_segment(k, s, &s->listed);
+    if (s->state == SEGMENT_LOST)
+        return !read->is_suspect;
+    segment_enter(k, s, SEGMENT_MISSING); /* it is fetched next */
+    return false;
+}
+
+struct blob *
+check_and_read(struct keeper *k, const struct archive_read *read)
+{
+    struct segment_name name = {read->topic, read->segment};
+    struct kept_segment *s = segment_find(k, name);
+    if (s == NULL || read->size_bytes == 0 ||
+        (uint64_t)read->offset + read->size_bytes > s->end)
+        return NULL;
+    s->wanted_until_ms = k->now_ms + WANTED_MS;
+    struct blob *bytes = may_read(k, s, read) ? blob_try_new(read->size_bytes) : NULL;
+    if (bytes == NULL || k->files.read(k->files.ctx, name, read->offset,
+                                       read->size_bytes, bytes->data) == ST_OK)
+        return bytes;
+    blob_put(bytes);
+    segment_doubt(k, s, read->offset + read->size_bytes);
+    return NULL;
+}
+
+static void
+scrub(struct keeper *k)
+{
+    struct kept_segment *last = k->is_scrubbing ? segment_from(k, k->scrubbed) : NULL;
+    struct kept_segment *s = segment_of(last != NULL ? tree_prev(&last->in_segments)
+                                                     : tree_last(&k->segments));
+    k->is_scrubbing = s != NULL;
+    if (s == NULL) {
+        k->scrub_at_ms = k->now_ms + SCRUB_PAUSE_MS;
+        return;
+    }
+    k->scrubbed = s->listed.name;
+    k->scrub_at_ms =
+        k->now_ms + SCRUB_FILE_MS + s->listed.size_bytes / SCRUB_BYTES_PER_MS;
+    if (s->state == SEGMENT_WHOLE)
+        (void)check_segment(k, s, &s->listed);
+}
+
+uint64_t
+check_step(struct keeper *k)
+{
+    LIST_FOREACH (node, &k->suspects) {
+        struct kept_segment *s = CONTAINER_OF(node, struct kept_segment, in_work);
+        if (s->sure_from <= s->listed.size_bytes) {
+            (void)check_segment(k, s, &s->listed);
+            return k->now_ms;
+        }
+    }
+    if (!k->view.is_current)
+        return KEEPER_NEVER;
+    if (k->now_ms < k->scrub_at_ms)
+        return k->scrub_at_ms;
+    scrub(k);
+    return k->now_ms;
+}

@@ -1,0 +1,168 @@
+/* The keeper's thread: jobs first, then a step of its own work, then sleep. */
+#include "archive/disk/thread.h"
+
+#include "archive/disk/folder.h"
+#include "archive/keeper.h"
+#include "base/list.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/now.h"
+
+#include <poll.h>
+#include <pthread.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#define WAIT_MS 1 /* of a core that can do nothing before a job is back */
+
+struct archive_thread {
+    const char *data_dir;
+    pthread_t thread;
+    int wake_fd;
+    struct mailbox jobs;
+    struct mailbox done;
+    atomic_bool is_stopping;
+    void (*bell_cb)(void *ctx);
+    void *bell_ctx;
+};
+
+/* True: the box was empty. */
+static bool
+put(struct mailbox *box, struct archive_job *job)
+{
+    struct mail_chain chain = {0};
+    mail_chain_add(&chain, &job->mail);
+    return mailbox_put(box, &chain);
+}
+
+static void
+give_cb(void *ctx, struct archive_job *job)
+{
+    struct archive_thread *t = ctx;
+    if (put(&t->done, job))
+        t->bell_cb(t->bell_ctx);
+}
+
+static void
+event_cb(void *ctx, const char *event, const char *fields)
+{
+    enum log_level level = LOG_WARN;
+    (void)ctx;
+    if (strcmp(event, "archive.lost") == 0)
+        level = LOG_ERROR;
+    else if (strcmp(event, "archive.fetched") == 0)
+        level = LOG_INFO;
+    log_limited(level, event, "%s", fields);
+}
+
+static void
+sleep_until(struct archive_thread *t, uint64_t at_ms)
+{
+    struct pollfd fd = {.fd = t->wake_fd, .events = POLLIN};
+    eventfd_t count;
+    uint64_t now = now_monotonic_ms();
+    if (at_ms > now &&
+        poll(&fd, 1, at_ms - now > INT32_MAX ? -1 : (int)(at_ms - now)) > 0)
+        (void)eventfd_read(t->wake_fd, &count);
+}
+
+static void *
+run(void *ctx)
+{
+    struct archive_thread *t = ctx;
+    const struct archive_files files = archive_folder(t->data_dir);
+    const struct keeper_callbacks callbacks = {give_cb, event_cb, t};
+    struct keeper *k = NULL;
+    for (bool is_last = false; !is_last;) {
+        sleep_until(t, k == NULL ? UINT64_MAX : keeper_step(k, now_monotonic_ms()));
+        is_last = atomic_load(&t->is_stopping);
+        struct mail *mail = mailbox_take(&t->jobs);
+        if (k == NULL && mail != NULL)
+            k = keeper_new(&files, &callbacks);
+        for (struct mail *next; mail != NULL; mail = next) {
+            next = mail->next;
+            keeper_handle(k, CONTAINER_OF(mail, struct archive_job, mail),
+                          now_monotonic_ms());
+        }
+    }
+    keeper_free(k);
+    return NULL;
+}
+
+/* Signals are for the core. */
+static bool
+start(struct archive_thread *t)
+{
+    sigset_t all;
+    sigset_t before;
+    (void)sigfillset(&all);
+    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
+    bool is_started = pthread_create(&t->thread, NULL, run, t) == 0;
+    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    if (is_started)
+        (void)pthread_setname_np(t->thread, "hf-archive");
+    return is_started;
+}
+
+enum status
+archive_thread_open(const char *data_dir,
+                    void (*bell_cb)(void *ctx),
+                    void *ctx,
+                    struct archive_thread **ret_thread)
+{
+    struct archive_thread *t = mem_calloc(1, sizeof *t);
+    t->data_dir = data_dir;
+    t->bell_cb = bell_cb;
+    t->bell_ctx = ctx;
+    mailbox_init(&t->jobs);
+    mailbox_init(&t->done);
+    t->wake_fd = eventfd(0, EFD_CLOEXEC);
+    if (t->wake_fd >= 0 && start(t)) {
+        *ret_thread = t;
+        return ST_OK;
+    }
+    log_event(LOG_ERROR, "archive.failed", "doing=start what=%s consequence=exiting",
+              log_quote("no thread or no descriptor"));
+    if (t->wake_fd >= 0)
+        (void)close(t->wake_fd);
+    mem_free(t);
+    return ST_NOMEM;
+}
+
+void
+archive_thread_close(struct archive_thread *t)
+{
+    if (t == NULL)
+        return;
+    atomic_store(&t->is_stopping, true);
+    (void)eventfd_write(t->wake_fd, 1);
+    (void)pthread_join(t->thread, NULL);
+    (void)close(t->wake_fd);
+    archive_jobs_free(mailbox_take(&t->done));
+    mem_free(t);
+}
+
+static void
+post(void *ctx, struct archive_job *job)
+{
+    struct archive_thread *t = ctx;
+    if (put(&t->jobs, job))
+        (void)eventfd_write(t->wake_fd, 1);
+}
+
+static struct mail *
+take(void *ctx, bool is_waiting)
+{
+    struct archive_thread *t = ctx;
+    if (is_waiting)
+        (void)poll(NULL, 0, WAIT_MS);
+    return mailbox_take(&t->done);
+}
+
+struct archive_worker
+archive_thread_worker(struct archive_thread *t)
+{
+    return (struct archive_worker){post, take, t, archive_folder_exists(t->data_dir)};
+}

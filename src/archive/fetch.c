@@ -1,0 +1,201 @@
+/* Keeper: fetching segments from the other nodes, and giving them theirs.
+ *
+ * A node asks for one piece at a time, so a frame of Raft waits behind one piece at most.
+ * The question names size and checksum, and the peer compares its file with them before
+ * it gives the first piece: a damaged copy never overwrites another. Pieces go straight
+ * into the file, whose end the log may be writing meanwhile. */
+#include "archive/inside.h"
+
+#define ANSWER_MS     1000
+#define ASKS          3     /* without an answer; then the next peer */
+#define PIECE_MS      3     /* between two pieces that nobody waits for */
+#define ROUND_MS      1000  /* between two rounds through what is missing */
+#define LOST_ROUND_MS 10000 /* when all of that is lost */
+#define LOST_MS       2000  /* a peer may lack it because one of the two lags */
+
+_Static_assert(ARCHIVE_PIECE_BYTES <= KEEPER_BUFFER_BYTES, "a piece is read at once");
+
+static void
+send_frame(struct keeper *k, uint64_t peer, const struct archive_frame *frame)
+{
+    struct archive_job *job = archive_job_new(ARCHIVE_SEND);
+    job->peer = peer;
+    job->bytes = archive_frame_encode(frame);
+    k->callbacks.give_cb(k->callbacks.ctx, job);
+}
+
+/* --- giving --- */
+
+static bool
+can_give(struct keeper *k, const struct archive_frame *want)
+{
+    struct kept_segment *s = segment_find(k, want->segment.name);
+    if (s == NULL || s->file_bytes < want->segment.size_bytes)
+        return false;
+    if (want->offset > 0 || check_file(k, &want->segment))
+        return true;
+    if (s->end >= want->segment.size_bytes)
+        segment_doubt(k, s, want->segment.size_bytes);
+    return false;
+}
+
+static void
+answer(struct keeper *k, uint64_t peer, const struct archive_frame *want)
+{
+    struct archive_frame reply = *want;
+    uint32_t size = want->segment.size_bytes - want->offset;
+    if (size > ARCHIVE_PIECE_BYTES)
+        size = ARCHIVE_PIECE_BYTES;
+    reply.type = ARCHIVE_FRAME_NONE;
+    if (can_give(k, want) && k->files.read(k->files.ctx, want->segment.name,
+                                           want->offset, size, k->buffer) == ST_OK) {
+        reply.type = ARCHIVE_FRAME_PIECE;
+        reply.piece = slice_of(k->buffer, size);
+    }
+    send_frame(k, peer, &reply);
+}
+
+/* --- fetching --- */
+
+void
+fetch_later(struct keeper *k, struct kept_segment *s)
+{
+    if (s->state != SEGMENT_LOST)
+        segment_enter(k, s, SEGMENT_MISSING);
+    list_remove(&s->in_work);
+    list_push_back(&k->tried, &s->in_work);
+    k->tried_ms = k->now_ms;
+    if (k->fetch.segment == s)
+        k->fetch.segment = NULL;
+}
+
+/* No peer is left to ask. */
+static void
+give_up(struct keeper *k)
+{
+    struct kept_segment *s = k->fetch.segment;
+    if (k->fetch.may_exist) {
+        s->refused_ms = 0;
+    } else if (s->refused_ms == 0) {
+        s->refused_ms = k->now_ms;
+    } else if (k->now_ms >= s->refused_ms + LOST_MS && s->state != SEGMENT_LOST) {
+        segment_enter(k, s, SEGMENT_LOST);
+        segment_event(k, s, "archive.lost",
+                      "no node has it whole, and replays stop there; run: holdfastctl "
+                      "archive status");
+    }
+    fetch_later(k, s);
+}
+
+static void
+next_peer(struct keeper *k, bool may_exist)
+{
+    struct fetch *f = &k->fetch;
+    f->may_exist = f->may_exist || may_exist;
+    f->offset = f->asks = 0;
+    f->ask_at_ms = k->now_ms;
+    if (--f->view.peer_count == 0)
+        give_up(k);
+}
+
+static void
+take_piece(struct keeper *k, struct slice piece)
+{
+    struct fetch *f = &k->fetch;
+    struct kept_segment *s = f->segment;
+    uint32_t end = f->offset + (uint32_t)piece.size;
+    segment_doubt(k, s, end); /* K1: a peer's bytes count when all are checked */
+    if (write_bytes(k, s, f->offset, piece, &k->status.fetched_bytes_total) != ST_OK) {
+        fetch_later(k, s);
+        return;
+    }
+    f->offset = end;
+    f->asks = 0;
+    f->ask_at_ms = k->now_ms + (k->now_ms < s->wanted_until_ms ? 0 : PIECE_MS);
+    if (end < f->listed.size_bytes)
+        return;
+    if (check_segment(k, s, &f->listed))
+        segment_event(k, s, "archive.fetched", "it is whole");
+    else
+        next_peer(k, true);
+}
+
+static bool
+is_awaited(const struct fetch *f, uint64_t peer, const struct archive_frame *frame)
+{
+    return f->segment != NULL && peer == f->view.peers[f->view.peer_count - 1] &&
+           segment_name_compare(frame->segment.name, f->listed.name) == 0 &&
+           frame->segment.size_bytes == f->listed.size_bytes &&
+           frame->segment.crc == f->listed.crc && frame->offset == f->offset;
+}
+
+void
+fetch_receive(struct keeper *k, uint64_t peer, struct slice body)
+{
+    struct archive_frame frame;
+    if (archive_frame_decode(body, &frame) != ST_OK)
+        return;
+    if (frame.type == ARCHIVE_FRAME_WANT)
+        answer(k, peer, &frame);
+    else if (frame.type == ARCHIVE_FRAME_PIECE && is_awaited(&k->fetch, peer, &frame))
+        take_piece(k, frame.piece);
+    else if (frame.type == ARCHIVE_FRAME_NONE && is_awaited(&k->fetch, peer, &frame))
+        next_peer(k, false);
+}
+
+static void
+begin(struct keeper *k, struct kept_segment *s)
+{
+    uint64_t needed_bytes = s->end > s->file_bytes ? s->end - s->file_bytes : 0;
+    bool may_take_room = k->now_ms < s->wanted_until_ms || room_has(k, needed_bytes);
+    if (s->sure_from > s->listed.size_bytes || !may_take_room) {
+        fetch_later(k, s);
+        return;
+    }
+    if (check_segment(k, s, &s->listed))
+        return; /* an operator has put it back */
+    k->fetch = (struct fetch){.segment = s,
+                              .listed = s->listed,
+                              .view = k->view,
+                              .may_exist = !k->view.has_all_peers};
+    if (k->view.peer_count == 0)
+        give_up(k);
+}
+
+static uint64_t
+ask(struct keeper *k)
+{
+    struct fetch *f = &k->fetch;
+    if (k->now_ms < f->ask_at_ms)
+        return f->ask_at_ms;
+    if (f->asks++ == ASKS) {
+        next_peer(k, true);
+        return k->now_ms;
+    }
+    const struct archive_frame want = {
+        .type = ARCHIVE_FRAME_WANT, .segment = f->listed, .offset = f->offset};
+    send_frame(k, f->view.peers[f->view.peer_count - 1], &want);
+    f->ask_at_ms = k->now_ms + ANSWER_MS;
+    return f->ask_at_ms;
+}
+
+uint64_t
+fetch_step(struct keeper *k)
+{
+    if (k->fetch.segment != NULL)
+        return ask(k);
+    if (!k->view.is_current ||
+        k->counts[SEGMENT_MISSING] + k->counts[SEGMENT_LOST] == 0)
+        return KEEPER_NEVER;
+    if (list_is_empty(&k->to_fetch)) {
+        struct list_node *node;
+        uint64_t at_ms =
+            k->tried_ms + (k->counts[SEGMENT_MISSING] > 0 ? ROUND_MS : LOST_ROUND_MS);
+        if (k->now_ms < at_ms)
+            return at_ms;
+        while ((node = list_pop_front(&k->tried)) != NULL)
+            list_push_back(&k->to_fetch, node);
+    }
+    begin(k, CONTAINER_OF(list_first(&k->to_fetch), struct kept_segment, in_work));
+    return k->now_ms;
+}

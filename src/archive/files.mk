@@ -1,0 +1,14 @@
+# The keeper of the topics' archives. The simulator compiles it a second time.
+noinst_LIBRARIES += src/archive/libarchive.a
+src_archive_libarchive_a_SOURCES = \
+	src/archive/check.c \
+	src/archive/fetch.c \
+	src/archive/files.c src/archive/files.h \
+	src/archive/frame.c src/archive/frame.h \
+	src/archive/inside.h \
+	src/archive/job.c src/archive/job.h \
+	src/archive/keeper.c src/archive/keeper.h \
+	src/archive/listing.c src/archive/listing.h \
+	src/archive/room.c \
+	src/archive/segments.c \
+	src/archive/write.c

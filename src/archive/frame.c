@@ -1,0 +1,69 @@
+/* Frames about archives: to bytes and back. */
+#include "archive/frame.h"
+
+struct blob *
+archive_frame_encode(const struct archive_frame *frame)
+{
+    struct bytes out = {0};
+    bytes_put_u8(&out, (uint8_t)frame->type);
+    if (frame->type == ARCHIVE_FRAME_REPORT) {
+        bytes_put_u64(&out, frame->report.file_bytes);
+        bytes_put_u64(&out, frame->report.room_bytes);
+        bytes_put_u64(&out, frame->report.suspect);
+        bytes_put_u64(&out, frame->report.missing);
+        bytes_put_u64(&out, frame->report.lost);
+    } else {
+        bytes_put_u32(&out, frame->segment.name.topic);
+        bytes_put_u64(&out, frame->segment.name.position);
+        bytes_put_u32(&out, frame->segment.size_bytes);
+        bytes_put_u32(&out, frame->segment.crc);
+        bytes_put_u32(&out, frame->offset);
+        bytes_put_slice(&out, frame->piece);
+    }
+    struct blob *body = blob_copy(slice_of(out.data, out.size));
+    bytes_fini(&out);
+    return body;
+}
+
+static void
+get_report(struct reader *r, struct archive_report *report)
+{
+    report->file_bytes = read_u64(r);
+    report->room_bytes = read_u64(r);
+    report->suspect = read_u64(r);
+    report->missing = read_u64(r);
+    report->lost = read_u64(r);
+}
+
+static void
+get_piece(struct reader *r, struct archive_frame *f)
+{
+    f->segment.name.topic = read_u32(r);
+    f->segment.name.position = read_u64(r);
+    f->segment.size_bytes = read_u32(r);
+    f->segment.crc = read_u32(r);
+    f->offset = read_u32(r);
+    f->piece = read_slice(r, reader_left(r));
+    if (f->offset >= f->segment.size_bytes || f->piece.size > ARCHIVE_PIECE_BYTES ||
+        f->piece.size > f->segment.size_bytes - f->offset ||
+        (f->piece.size > 0) != (f->type == ARCHIVE_FRAME_PIECE))
+        r->bad = true;
+}
+
+enum status
+archive_frame_decode(struct slice body, struct archive_frame *ret_frame)
+{
+    struct reader r = reader_of(body);
+    uint8_t type = read_u8(&r);
+    if (type < ARCHIVE_FRAME_REPORT || type > ARCHIVE_FRAME_NONE)
+        return ST_INVALID;
+    struct archive_frame frame = {.type = (enum archive_frame_type)type};
+    if (type == ARCHIVE_FRAME_REPORT)
+        get_report(&r, &frame.report);
+    else
+        get_piece(&r, &frame);
+    if (!reader_done(&r))
+        return ST_INVALID;
+    *ret_frame = frame;
+    return ST_OK;
+}

@@ -1,0 +1,189 @@
+/* Keeper: the segments that it knows of, from files, entries and listings. */
+#include "archive/inside.h"
+#include "base/mem.h"
+
+#include <stdio.h>
+
+static int
+key_cb(const void *key, const struct tree_node *node)
+{
+    return segment_name_compare(*(const struct segment_name *)key,
+                                segment_of(node)->listed.name);
+}
+
+static int
+compare_cb(const struct tree_node *a, const struct tree_node *b)
+{
+    return key_cb(&segment_of(a)->listed.name, b);
+}
+
+static void
+found_cb(void *ctx, struct segment_name name)
+{
+    segment_measure(ctx, segment_get(ctx, name));
+}
+
+void
+segments_init(struct keeper *k)
+{
+    tree_init(&k->segments, compare_cb);
+    k->files.list(k->files.ctx, found_cb, k);
+}
+
+struct kept_segment *
+segment_from(const struct keeper *k, struct segment_name name)
+{
+    return segment_of(tree_lower(&k->segments, &name, false, key_cb));
+}
+
+struct kept_segment *
+segment_find(const struct keeper *k, struct segment_name name)
+{
+    return segment_of(tree_find(&k->segments, &name, key_cb));
+}
+
+struct kept_segment *
+segment_get(struct keeper *k, struct segment_name name)
+{
+    struct kept_segment *s = segment_find(k, name);
+    if (s != NULL)
+        return s;
+    s = mem_calloc(1, sizeof *s);
+    s->listed.name = name;
+    tree_insert(&k->segments, &s->in_segments);
+    k->counts[SEGMENT_WHOLE]++;
+    return s;
+}
+
+void
+segment_free(struct keeper *k, struct kept_segment *s)
+{
+    segment_enter(k, s, SEGMENT_WHOLE);
+    k->counts[SEGMENT_WHOLE]--;
+    k->status.report.file_bytes -= s->file_bytes;
+    if (list_is_linked(&s->in_sync))
+        list_remove(&s->in_sync);
+    tree_remove(&k->segments, &s->in_segments);
+    mem_free(s);
+}
+
+void
+segment_enter(struct keeper *k, struct kept_segment *s, enum segment_state state)
+{
+    k->counts[s->state]--;
+    k->counts[state]++;
+    s->state = state;
+    if (list_is_linked(&s->in_work))
+        list_remove(&s->in_work);
+    if (state != SEGMENT_WHOLE) {
+        list_push_front(state == SEGMENT_SUSPECT ? &k->suspects : &k->to_fetch,
+                        &s->in_work);
+        return;
+    }
+    s->refused_ms = 0;
+    write_set_owed(k, s, false);
+    if (k->fetch.segment == s)
+        k->fetch.segment = NULL;
+}
+
+void
+segment_doubt(struct keeper *k, struct kept_segment *s, uint32_t size_bytes)
+{
+    if (s->sure_from < size_bytes)
+        s->sure_from = size_bytes;
+    if (s->state == SEGMENT_WHOLE)
+        segment_enter(k, s,
+                      s->file_bytes < size_bytes ? SEGMENT_MISSING : SEGMENT_SUSPECT);
+}
+
+void
+segment_measure(struct keeper *k, struct kept_segment *s)
+{
+    k->status.report.file_bytes -= s->file_bytes;
+    uint64_t free_bytes = k->room.free_bytes + s->file_bytes;
+    s->file_bytes = k->files.size(k->files.ctx, s->listed.name);
+    k->status.report.file_bytes += s->file_bytes;
+    k->room.free_bytes = free_bytes > s->file_bytes ? free_bytes - s->file_bytes : 0;
+}
+
+void
+segment_cut(struct keeper *k, struct kept_segment *s, uint32_t size_bytes)
+{
+    if (k->files.cut(k->files.ctx, s->listed.name, size_bytes) == ST_OK)
+        k->has_removed = true;
+    segment_measure(k, s);
+}
+
+void
+segment_event(struct keeper *k,
+              const struct kept_segment *s,
+              const char *event,
+              const char *consequence)
+{
+    char file[SEGMENT_FILE_BYTES];
+    char fields[256];
+    segment_name_format(s->listed.name, file);
+    (void)snprintf(fields, sizeof fields, "file=%s bytes=%u consequence=\"%s\"", file,
+                   s->end, consequence);
+    k->callbacks.event_cb(k->callbacks.ctx, event, fields);
+}
+
+static void
+drop_between(struct keeper *k, struct segment_name from, struct segment_name before)
+{
+    struct kept_segment *s;
+    while ((s = segment_from(k, from)) != NULL &&
+           segment_name_compare(s->listed.name, before) < 0) {
+        segment_cut(k, s, 0);
+        segment_free(k, s);
+    }
+}
+
+/* is_trusted: a file that is long enough counts as whole until it is read or scrubbed. */
+static void
+list_one(struct keeper *k, const struct listed_segment *listed, bool is_trusted)
+{
+    struct kept_segment *s = segment_get(k, listed->name);
+    s->listed = *listed;
+    if (listed->size_bytes <= s->end)
+        return;
+    /* These bytes are of a snapshot, and no entry will bring them. */
+    s->end = s->sure_from = listed->size_bytes;
+    if (!is_trusted || s->file_bytes < s->end)
+        segment_doubt(k, s, s->end);
+}
+
+void
+segments_list(struct keeper *k, const struct archive_listing *listing)
+{
+    struct segment_name from = {0, 0};
+    for (size_t i = 0; i < listing->topic_count; i++) {
+        const struct listed_topic *t = &listing->topics[i];
+        drop_between(k, from, (struct segment_name){t->number, t->start});
+        from.topic = t->number + 1;
+    }
+    drop_between(k, from, (struct segment_name){listing->next_queue, 0});
+    for (size_t i = 0; i < listing->segment_count; i++) {
+        const struct listed_segment *s = &listing->segments[i];
+        /* A node that stopped while it fetched may have a gap in the open segment. */
+        bool is_open =
+            i + 1 == listing->segment_count || s[1].name.topic != s->name.topic;
+        list_one(k, s, listing->is_of_start && !is_open);
+    }
+}
+
+/* Files and their ends that nothing has accounted for are of entries that the cluster
+ * has lost: in a power cut, a repair or a recovery. */
+void
+segments_prune(struct keeper *k)
+{
+    struct kept_segment *next = segment_of(tree_first(&k->segments));
+    while (next != NULL) {
+        struct kept_segment *s = next;
+        next = segment_of(tree_next(&s->in_segments));
+        if (s->end == 0 || s->file_bytes > s->end)
+            segment_cut(k, s, s->end);
+        if (s->end == 0)
+            segment_free(k, s);
+    }
+}

@@ -1,0 +1,225 @@
+/* Keeper: from entries to files, and making them durable. The messages that one job has
+ * for one segment are one write. */
+#include "archive/inside.h"
+#include "base/mem.h"
+#include "queue/topic.h"
+
+#include <string.h>
+
+#define SYNC_RETRY_MS       1000
+#define GATHERED_KEEP_BYTES (2u << 20)
+
+/* What a job has for a segment: bytes that follow each other there. */
+struct gather {
+    struct gather *next;
+    struct kept_segment *segment;
+    uint32_t offset;
+    uint32_t size_bytes;
+    struct slice *parts; /* borrowed from the entries */
+    size_t count;
+    size_t capacity;
+};
+
+void
+write_sync_soon(struct keeper *k, struct kept_segment *s)
+{
+    if (list_is_linked(&s->in_sync))
+        list_remove(&s->in_sync);
+    list_push_back(&k->syncing, &s->in_sync);
+}
+
+void
+write_set_owed(struct keeper *k, struct kept_segment *s, bool is_owed)
+{
+    k->owed_count = k->owed_count - s->is_owed + is_owed;
+    s->is_owed = is_owed;
+}
+
+/* K3. The file's size proves nothing: a power cut may have left anything in it. */
+static uint32_t
+count_present(struct keeper *k,
+              const struct kept_segment *s,
+              uint32_t offset,
+              struct slice bytes)
+{
+    uint64_t most = s->file_bytes > offset ? s->file_bytes - offset : 0;
+    uint32_t done = 0;
+    if (most > bytes.size)
+        most = bytes.size;
+    while (done < most) {
+        uint32_t size =
+            (uint32_t)(most - done < sizeof k->buffer ? most - done : sizeof k->buffer);
+        if (k->files.read(k->files.ctx, s->listed.name, offset + done, size,
+                          k->buffer) != ST_OK ||
+            memcmp(k->buffer, bytes.data + done, size) != 0)
+            break;
+        done += size;
+    }
+    return done;
+}
+
+enum status
+write_bytes(struct keeper *k,
+            struct kept_segment *s,
+            uint32_t offset,
+            struct slice bytes,
+            uint64_t *total_bytes)
+{
+    uint32_t present = count_present(k, s, offset, bytes);
+    struct slice rest = slice_of(bytes.data + present, bytes.size - present);
+    /* What is present may be of a process that was killed before it synced. */
+    if (!list_is_linked(&s->in_sync))
+        list_push_back(&k->unsynced, &s->in_sync);
+    if (rest.size == 0)
+        return ST_OK;
+    enum status st =
+        k->files.write(k->files.ctx, s->listed.name, offset + present, rest);
+    segment_measure(k, s);
+    if (st == ST_OK)
+        *total_bytes += rest.size;
+    return st;
+}
+
+/* A full disk needs the snapshot that lets go of the log. After any other failure the
+ * log is kept, and the next start writes the bytes again. */
+static void
+note_failure(struct keeper *k, struct kept_segment *s, enum status why)
+{
+    segment_doubt(k, s, s->end);
+    if (why != ST_FULL)
+        write_set_owed(k, s, true);
+}
+
+static void
+append(struct keeper *k, struct kept_segment *s, uint32_t offset, struct slice bytes)
+{
+    segment_measure(k, s);
+    if (offset > s->end || offset > s->file_bytes)
+        segment_doubt(k, s, offset);
+    if (s->end < offset + bytes.size)
+        s->end = offset + (uint32_t)bytes.size;
+    enum status st = write_bytes(k, s, offset, bytes, &k->status.written_bytes_total);
+    for (uint64_t freed = 0; st == ST_FULL && freed < 2 * bytes.size;) {
+        uint64_t size = room_evict(k, s);
+        if (size == 0)
+            break;
+        freed += size;
+        st = write_bytes(k, s, offset, bytes, &k->status.written_bytes_total);
+    }
+    if (st != ST_OK)
+        note_failure(k, s, st);
+}
+
+static void
+flush(struct keeper *k, struct gather *g)
+{
+    struct slice bytes = g->parts[0];
+    if (g->count > 1) {
+        bytes_clear(&k->gathered);
+        for (size_t i = 0; i < g->count; i++)
+            bytes_put_slice(&k->gathered, g->parts[i]);
+        bytes = slice_of(k->gathered.data, k->gathered.size);
+    }
+    append(k, g->segment, g->offset, bytes);
+    g->count = g->size_bytes = 0;
+    if (k->gathered.capacity > GATHERED_KEEP_BYTES)
+        bytes_fini(&k->gathered);
+}
+
+static void
+add(struct keeper *k, struct gather *g, uint32_t offset, struct slice record)
+{
+    if (g->count > 0 && offset != g->offset + g->size_bytes)
+        flush(k, g);
+    if (g->count == 0)
+        g->offset = offset;
+    g->size_bytes += (uint32_t)record.size;
+    if (g->count > 0 && slice_end(g->parts[g->count - 1]) == record.data) {
+        g->parts[g->count - 1].size += record.size;
+        return;
+    }
+    if (g->count == g->capacity) {
+        g->capacity = 2 * g->capacity + 8;
+        g->parts = mem_realloc(g->parts, g->capacity * sizeof *g->parts);
+    }
+    g->parts[g->count++] = record;
+}
+
+static struct gather *
+gather_for(struct keeper *k, struct gather **all, struct segment_name name)
+{
+    if (*all != NULL && segment_name_compare((*all)->segment->listed.name, name) == 0)
+        return *all;
+    struct kept_segment *s = segment_get(k, name);
+    if (s->gather == NULL) {
+        s->gather = mem_alloc(sizeof *s->gather);
+        *s->gather = (struct gather){.next = *all, .segment = s};
+        *all = s->gather;
+    }
+    return s->gather;
+}
+
+static void
+gather_entry(struct keeper *k, struct gather **all, struct slice entry)
+{
+    struct entry_reader reader;
+    struct archived_record record;
+    if (entry_open(&reader, entry) != ST_OK)
+        return;
+    while (entry_next_archived(&reader, &record)) {
+        struct gather *g = gather_for(
+            k, all, (struct segment_name){record.topic, record.place.segment});
+        g->segment->listed.last_ms = reader.stamp_ms;
+        add(k, g, record.place.offset, record.encoded);
+    }
+}
+
+void
+write_entries(struct keeper *k, const struct archive_entry *entries, size_t count)
+{
+    struct gather *all = NULL;
+    for (size_t i = 0; i < count; i++)
+        gather_entry(k, &all, entries[i].payload);
+    while (all != NULL) {
+        struct gather *g = all;
+        all = g->next;
+        flush(k, g);
+        g->segment->gather = NULL;
+        mem_free(g->parts);
+        mem_free(g);
+    }
+}
+
+void
+write_begin_sync(struct keeper *k, struct archive_job *job)
+{
+    archive_job_free(k->sync);
+    k->sync = job;
+    LIST_FOREACH_SAFE (node, &k->unsynced)
+        write_sync_soon(k, CONTAINER_OF(node, struct kept_segment, in_sync));
+}
+
+/* One file a step: with many topics, writes go on in between. */
+uint64_t
+write_sync_step(struct keeper *k)
+{
+    struct list_node *node = list_pop_front(&k->syncing);
+    if (node != NULL) {
+        struct kept_segment *s = CONTAINER_OF(node, struct kept_segment, in_sync);
+        enum status st =
+            s->file_bytes == 0 ? ST_OK : k->files.sync(k->files.ctx, s->listed.name);
+        if (st != ST_OK) {
+            note_failure(k, s, st);
+            fetch_later(k, s); /* a disk that fails is not tried again at once */
+        }
+        return k->now_ms;
+    }
+    if (k->sync == NULL)
+        return KEEPER_NEVER;
+    bool is_durable = k->owed_count == 0 && k->files.sync_names(k->files.ctx) == ST_OK;
+    if (!is_durable && room_has(k, 0))
+        return k->now_ms + SYNC_RETRY_MS;
+    k->callbacks.give_cb(k->callbacks.ctx, k->sync);
+    k->sync = NULL;
+    return KEEPER_NEVER;
+}

@@ -1,0 +1,397 @@
+/* Archiving: the jobs for the keeper, and what comes back. */
+#include "replica/archiving.h"
+
+#include "archive/frame.h"
+#include "archive/listing.h"
+#include "base/mem.h"
+#include "replica/inside.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define WRITE_ENTRIES 1024 /* a write is posted when it has so many, or bytes, or age */
+#define WRITE_BYTES   (512u << 10)
+#define WRITE_MS      100
+#define ENTRY_BYTES   128 /* of memory, beside its payload */
+#define LOOK_MS       500
+#define REPORT_MS     3000
+#define FRAMES        32 /* wait for the keeper at most; who sent more asks again */
+
+static void
+post_write(struct archiving *a)
+{
+    struct archive_job *job = a->write;
+    if (job == NULL)
+        return;
+    a->write = NULL;
+    job->write.entries =
+        mem_realloc(job->write.entries, job->write.count * sizeof *job->write.entries);
+    a->waiting_bytes += job->write.size_bytes;
+    a->worker.post(a->worker.ctx, job);
+}
+
+/* Every job comes behind all that was applied before it. */
+static void
+post(struct archiving *a, struct archive_job *job)
+{
+    post_write(a);
+    a->worker.post(a->worker.ctx, job);
+}
+
+void
+archiving_close(struct replica *r)
+{
+    post_write(&r->archiving);
+    archive_job_free(r->archiving.listing);
+    mem_free(r->archiving.told);
+}
+
+/* --- what comes back --- */
+
+static void
+send_frame(struct replica *r, uint64_t peer, const struct blob *body)
+{
+    const struct rlog_frame frame = {.kind = ARCHIVE_FRAME, .head = blob_slice(body)};
+    r->callbacks.send_cb(r->callbacks.ctx, peer, &frame);
+}
+
+static void
+take_look(struct replica *r, const struct archive_job *job)
+{
+    const struct archive_frame frame = {.type = ARCHIVE_FRAME_REPORT,
+                                        .report = job->look.status.report};
+    struct blob *body = archive_frame_encode(&frame);
+    r->archiving.looked = job->number;
+    r->archiving.status = job->look.status;
+    for (uint32_t i = 0; i < job->look.view.peer_count; i++)
+        send_frame(r, job->look.view.peers[i], body);
+    blob_put(body);
+}
+
+static void
+take_job(struct replica *r, struct archive_job *job)
+{
+    struct archiving *a = &r->archiving;
+    switch (job->kind) {
+    case ARCHIVE_WRITE:
+        a->waiting_bytes -= job->write.size_bytes;
+        break;
+    case ARCHIVE_SYNC:
+        a->synced = job->number;
+        break;
+    case ARCHIVE_READ:
+        broker_archive_was_read(r->broker, job->read.id, job->bytes);
+        job->bytes = NULL;
+        break;
+    case ARCHIVE_LOOK:
+        take_look(r, job);
+        break;
+    case ARCHIVE_RECEIVE:
+        a->waiting_frames--;
+        break;
+    case ARCHIVE_SEND:
+        send_frame(r, job->peer, job->bytes);
+        break;
+    case ARCHIVE_LIST:
+    case ARCHIVE_DOUBT:
+        break;
+    }
+}
+
+static void
+take_jobs(struct replica *r, bool is_waiting)
+{
+    struct mail *first = r->archiving.worker.take(r->archiving.worker.ctx, is_waiting);
+    for (struct mail *mail = first; mail != NULL; mail = mail->next)
+        take_job(r, CONTAINER_OF(mail, struct archive_job, mail));
+    archive_jobs_free(first);
+}
+
+/* --- entries --- */
+
+static bool
+activate(struct replica *r)
+{
+    struct archiving *a = &r->archiving;
+    if (r->state->has_had_topic || a->worker.has_files)
+        a->is_active = a->worker.post != NULL;
+    return a->is_active;
+}
+
+void
+archiving_applied(struct replica *r, const struct rlog_entry *entry)
+{
+    struct archiving *a = &r->archiving;
+    if (!activate(r) || !r->state->has_had_topic || entry->type != RLOG_COMMAND)
+        return;
+    if (a->write == NULL) {
+        a->write = archive_job_new(ARCHIVE_WRITE);
+        a->write->write.entries =
+            mem_alloc(WRITE_ENTRIES * sizeof(struct archive_entry));
+        a->write_at_ms = r->now_ms + WRITE_MS;
+    }
+    struct archive_job *job = a->write;
+    job->write.entries[job->write.count++] =
+        (struct archive_entry){blob_get(entry->blob), rlog_payload(entry)};
+    job->write.size_bytes += entry->size + ENTRY_BYTES;
+    if (job->write.count == WRITE_ENTRIES || job->write.size_bytes >= WRITE_BYTES)
+        post_write(a);
+    while (a->waiting_bytes > ARCHIVING_MOST_BYTES)
+        take_jobs(r, true);
+}
+
+void
+archiving_sync(struct replica *r)
+{
+    struct archiving *a = &r->archiving;
+    if (!a->is_active)
+        return;
+    struct archive_job *job = archive_job_new(ARCHIVE_SYNC);
+    job->number = ++a->syncs;
+    post(a, job);
+}
+
+/* --- the catalogue --- */
+
+static void
+post_listing(struct archiving *a)
+{
+    const struct archive_listing *l = &a->listing->listing;
+    mem_free(a->told);
+    a->told = mem_alloc(l->topic_count * sizeof *a->told);
+    a->told_count = l->topic_count;
+    a->told_next_queue = l->next_queue;
+    memcpy(a->told, l->topics, l->topic_count * sizeof *a->told);
+    post(a, a->listing);
+    a->listing = NULL;
+}
+
+static void
+drop_listing(struct archiving *a)
+{
+    archive_job_free(a->listing);
+    a->listing = NULL;
+}
+
+static void
+begin_listing(struct replica *r)
+{
+    struct archiving *a = &r->archiving;
+    a->listing = archive_job_new(ARCHIVE_LIST);
+    bool has_changed =
+        archive_listing_make(r->state, a->told, a->told_count, &a->listing->listing);
+    a->listing->listing.is_of_start = !r->restore.is_open;
+    /* A topic may have come and gone since the last one. */
+    if (!has_changed && a->told_next_queue == r->state->next_queue) {
+        drop_listing(a);
+    } else if (r->phase == PHASE_LEADING) {
+        a->lead_count = r->lead_count;
+        a->batch = broker_barrier(r->broker);
+    } else {
+        post_listing(a);
+    }
+}
+
+static void
+go_on_listing(struct replica *r)
+{
+    struct archiving *a = &r->archiving;
+    enum status st = replica_batch_status(r, a->lead_count, a->batch);
+    if (st == ST_OK)
+        post_listing(a);
+    else if (st != ST_AGAIN)
+        drop_listing(a);
+}
+
+void
+archiving_restored(struct replica *r)
+{
+    if (!activate(r))
+        return;
+    drop_listing(&r->archiving);
+    begin_listing(r);
+}
+
+/* --- the other nodes --- */
+
+static void
+take_report(struct replica *r, uint64_t peer, const struct archive_report *report)
+{
+    struct archiving_peer *peers = r->archiving.peers;
+    struct archiving_peer *place = &peers[0]; /* its own, or the stalest */
+    for (size_t i = 1; i < RLOG_MEMBERS_MAX && place->id != peer; i++)
+        if (peers[i].id == peer || peers[i].until_ms < place->until_ms)
+            place = &peers[i];
+    *place = (struct archiving_peer){peer, r->now_ms + REPORT_MS, *report};
+}
+
+enum status
+archiving_receive(struct replica *r, uint64_t peer, struct blob *body)
+{
+    struct archiving *a = &r->archiving;
+    struct archive_frame frame;
+    if (archive_frame_decode(blob_slice(body), &frame) != ST_OK)
+        return ST_INVALID;
+    if (frame.type == ARCHIVE_FRAME_REPORT) {
+        take_report(r, peer, &frame.report);
+    } else if (a->is_active && a->waiting_frames < FRAMES) {
+        struct archive_job *job = archive_job_new(ARCHIVE_RECEIVE);
+        job->peer = peer;
+        job->bytes = blob_get(body);
+        a->waiting_frames++;
+        post(a, job);
+    }
+    return ST_OK;
+}
+
+const struct archive_report *
+archiving_report(const struct replica *r, uint64_t node)
+{
+    const struct archiving *a = &r->archiving;
+    if (node == r->id)
+        return a->looked > 0 ? &a->status.report : NULL;
+    for (size_t i = 0; i < RLOG_MEMBERS_MAX; i++)
+        if (a->peers[i].id == node && r->now_ms < a->peers[i].until_ms)
+            return &a->peers[i].report;
+    return NULL;
+}
+
+/* The most that a majority of the voters can keep. One that is silent may have any room. */
+static uint64_t
+majority_room(const struct replica *r)
+{
+    struct rlog_members members;
+    uint64_t rooms[RLOG_MEMBERS_MAX] = {UINT64_MAX}; /* descending */
+    uint32_t count = 0;
+    rlog_get_members(r->rlog, &members);
+    for (uint32_t i = 0; i < members.count; i++) {
+        const struct archive_report *report =
+            archiving_report(r, members.members[i].id);
+        uint64_t room = report == NULL ? UINT64_MAX : report->room_bytes;
+        if (!members.members[i].is_voter)
+            continue;
+        uint32_t at = count++;
+        for (; at > 0 && rooms[at - 1] < room; at--)
+            rooms[at] = rooms[at - 1];
+        rooms[at] = room;
+    }
+    return rooms[count / 2];
+}
+
+/* A node's room does not change when it removes a file: a report that is late drops
+ * nothing twice. */
+static void
+shed(struct replica *r)
+{
+    char fields[160];
+    uint64_t room = majority_room(r);
+    uint64_t all = archive_catalogue_bytes(r->state);
+    uint64_t dropped = all > room ? broker_shed_archives(r->broker, all - room) : 0;
+    if (dropped == 0)
+        return;
+    r->archiving.shed_bytes += dropped;
+    (void)snprintf(fields, sizeof fields,
+                   "bytes=%llu room_bytes=%llu consequence=\"the oldest messages "
+                   "cannot be replayed\"",
+                   (unsigned long long)dropped, (unsigned long long)room);
+    r->callbacks.event_cb(r->callbacks.ctx, "archive.shed", fields);
+}
+
+/* --- turns --- */
+
+static bool
+has_replayed(const struct replica *r, const struct rlog_status *log)
+{
+    return r->has_own_term && !log->is_gated &&
+           (log->applied_index >= r->opened_index ||
+            log->applied_index == log->last_index);
+}
+
+uint64_t
+archiving_look(struct replica *r)
+{
+    struct archiving *a = &r->archiving;
+    struct rlog_status log;
+    if (!a->is_active)
+        return 0;
+    struct archive_job *job = archive_job_new(ARCHIVE_LOOK);
+    struct archive_view *view = &job->look.view;
+    rlog_get_status(r->rlog, &log);
+    /* The last one is asked first: the leader has most to do, and stands in front. */
+    for (int round = 0; round < 2; round++)
+        for (uint32_t i = 0; i < log.peer_count; i++)
+            if (log.peers[i].is_connected &&
+                (log.peers[i].id == log.leader) == (round == 0))
+                view->peers[view->peer_count++] = log.peers[i].id;
+    view->has_all_peers = view->peer_count == log.peer_count;
+    view->is_current = a->is_current = a->is_current || has_replayed(r, &log);
+    job->number = ++a->looks;
+    post(a, job);
+    return a->looks;
+}
+
+void
+archiving_begin_turn(struct replica *r)
+{
+    struct archiving *a = &r->archiving;
+    take_jobs(r, false);
+    if (a->listing != NULL)
+        go_on_listing(r);
+    if (a->write != NULL && r->now_ms >= a->write_at_ms)
+        post_write(a);
+}
+
+void
+archiving_watch(struct replica *r)
+{
+    struct archiving *a = &r->archiving;
+    if (r->now_ms < a->look_at_ms || a->looked < a->looks || replica_is_handing_over(r))
+        return;
+    a->look_at_ms = r->now_ms + LOOK_MS;
+    if (r->phase == PHASE_LEADING)
+        shed(r);
+    if (a->listing == NULL)
+        begin_listing(r);
+    (void)archiving_look(r);
+}
+
+void
+archiving_end_turn(struct replica *r)
+{
+    struct archive_read read;
+    while (broker_take_archive_read(r->broker, &read)) { /* bound: ARCHIVE_READS */
+        struct archive_job *job = archive_job_new(ARCHIVE_READ);
+        job->read = read;
+        post(&r->archiving, job);
+    }
+}
+
+/* --- what can be asked --- */
+
+const struct archive_status *
+archiving_status(const struct replica *r)
+{
+    return &r->archiving.status;
+}
+
+uint64_t
+archiving_shed_bytes(const struct replica *r)
+{
+    return r->archiving.shed_bytes;
+}
+
+bool
+archiving_has_looked(const struct replica *r, uint64_t number)
+{
+    return r->archiving.looked >= number;
+}
+
+void
+archiving_doubt(struct replica *r, struct segment_name name)
+{
+    if (!r->archiving.is_active)
+        return;
+    struct archive_job *job = archive_job_new(ARCHIVE_DOUBT);
+    job->doubted = name;
+    post(&r->archiving, job);
+}

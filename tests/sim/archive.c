@@ -1,0 +1,130 @@
+/* A node's archive: the real keeper on files in memory. Its thread is modelled: it works
+ * when the node's loop turns, and a sync keeps it busy for a while. */
+#include "sim.h"
+
+#include "archive/keeper.h"
+#include "base/mem.h"
+#include "tests/unit/archive/memfiles.h"
+
+#define SYNC_US           20000
+#define DISTURBED_SYNC_US 1000000
+
+struct sim_archive {
+    struct memfiles files;
+    struct keeper *keeper; /* NULL until the first job */
+    struct mail_chain jobs;
+    struct mail_chain done;
+    uint64_t busy_until_us;
+};
+
+static void
+give_cb(void *ctx, struct archive_job *job)
+{
+    struct sim_node *n = ctx;
+    mail_chain_add(&n->archive->done, &job->mail);
+}
+
+static void
+event_cb(void *ctx, const char *event, const char *fields)
+{
+    struct sim_node *n = ctx;
+    sim_log(n->sim, "n%u %s %s", n->id, event, fields);
+}
+
+static void
+post(void *ctx, struct archive_job *job)
+{
+    struct sim_node *n = ctx;
+    struct sim_archive *a = n->archive;
+    const struct archive_files files = memfiles_table(&a->files);
+    if (a->keeper == NULL)
+        a->keeper =
+            keeper_new(&files, &(struct keeper_callbacks){give_cb, event_cb, n});
+    mail_chain_add(&a->jobs, &job->mail);
+    if (job->kind == ARCHIVE_SYNC && a->busy_until_us <= n->sim->now_us)
+        a->busy_until_us =
+            n->sim->now_us +
+            sim_range(n->sim, 0,
+                      sim_disk_is_disturbed(n->disk) ? DISTURBED_SYNC_US : SYNC_US);
+}
+
+static struct mail *
+take_all(struct mail_chain *chain)
+{
+    struct mail *first = chain->first;
+    *chain = (struct mail_chain){0};
+    return first;
+}
+
+static struct mail *
+take(void *ctx, bool is_waiting)
+{
+    struct sim_node *n = ctx;
+    if (is_waiting)
+        sim_violation(n->sim, "node %u stands still for its archive", n->id);
+    return take_all(&n->archive->done);
+}
+
+struct archive_worker
+sim_archive_open(struct sim_node *n)
+{
+    if (n->archive == NULL)
+        n->archive = mem_calloc(1, sizeof *n->archive);
+    return (struct archive_worker){post, take, n, n->archive->files.first != NULL};
+}
+
+uint64_t
+sim_archive_work(struct sim *s, struct sim_node *n)
+{
+    struct sim_archive *a = n->archive;
+    uint64_t now_ms = sim_node_now_ms(s);
+    if (a->keeper == NULL)
+        return UINT64_MAX;
+    if (s->now_us < a->busy_until_us)
+        return now_ms + (a->busy_until_us - s->now_us) / 1000;
+    for (struct mail *mail = take_all(&a->jobs), *next; mail != NULL; mail = next) {
+        next = mail->next;
+        keeper_handle(a->keeper, CONTAINER_OF(mail, struct archive_job, mail), now_ms);
+    }
+    uint64_t at_ms = keeper_step(a->keeper, now_ms);
+    return a->done.first != NULL ? now_ms : at_ms;
+}
+
+void
+sim_archive_stop(struct sim *s, struct sim_node *n, bool is_machine)
+{
+    struct sim_archive *a = n->archive;
+    keeper_free(a->keeper);
+    a->keeper = NULL;
+    archive_jobs_free(take_all(&a->jobs));
+    archive_jobs_free(take_all(&a->done));
+    if (is_machine && a->files.first != NULL)
+        memfiles_power_cut(&a->files, sim_random(s));
+}
+
+void
+sim_archive_wipe(struct sim_node *n)
+{
+    if (n->archive != NULL)
+        memfiles_clear(&n->archive->files);
+    mem_free(n->archive);
+    n->archive = NULL;
+}
+
+const char *
+sim_archive_difference(struct sim_node *n)
+{
+    return memfiles_difference(&n->archive->files, replica_state(n->replica));
+}
+
+void
+sim_archives_finish(struct sim *s)
+{
+    for (uint32_t i = 1; i <= s->node_count; i++) {
+        const char *what =
+            s->nodes[i].is_member ? sim_archive_difference(&s->nodes[i]) : NULL;
+        if (what != NULL)
+            sim_violation(s, "archive: node %u differs from the catalogue: %s", i,
+                          what);
+    }
+}

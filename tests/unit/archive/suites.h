@@ -1,0 +1,9 @@
+#ifndef HF_TESTS_ARCHIVE_SUITES_H
+#define HF_TESTS_ARCHIVE_SUITES_H
+
+#include <check.h>
+
+Suite *keeper_suite(void);
+Suite *archive_disk_suite(void);
+
+#endif

@@ -1,0 +1,125 @@
+/* The real files, and the keeper's thread. */
+#include "archive/disk/folder.h"
+#include "archive/disk/thread.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "tests/unit/archive/keepers.h"
+#include "tests/unit/archive/suites.h"
+#include "tests/unit/folder.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define FIRST "archive/0000000001-00000000000000000000.seg"
+
+static const struct segment_name first = {1, 0};
+static char dir[64];
+static struct archive_files files;
+
+static void
+setup(void)
+{
+    (void)snprintf(dir, sizeof dir, "/tmp/holdfast-archive-XXXXXX");
+    ck_assert_ptr_nonnull(mkdtemp(dir));
+    ck_assert_int_eq(chdir(dir), 0);
+    files = archive_folder(dir);
+    log_init(open("/dev/null", O_WRONLY), 0, LOG_ERROR);
+}
+
+static void
+teardown(void)
+{
+    folder_remove(dir);
+}
+
+static void
+count_cb(void *ctx, struct segment_name name)
+{
+    ck_assert_int_eq(segment_name_compare(name, first), 0);
+    ++*(int *)ctx;
+}
+
+START_TEST(files_of_other_names_are_not_ours)
+{
+    int count = 0;
+    folder_put(dir, FIRST, "x");
+    folder_put(dir, FIRST ".saved", "x");
+    folder_put(dir, "archive/1-0.seg", "x");
+    folder_put(dir, "archive/9999999999-99999999999999999999.seg", "x");
+    files.list(files.ctx, count_cb, &count);
+    ck_assert_int_eq(count, 1);
+}
+END_TEST
+
+START_TEST(a_folder_a_pipe_or_a_link_in_the_place_of_a_file_is_an_error)
+{
+    uint8_t byte;
+    folder_put(dir, "archive/other", "x");
+    ck_assert_int_eq(_i == 0   ? mkdir(FIRST, 0700)
+                     : _i == 1 ? mkfifo(FIRST, 0600)
+                               : symlink("other", FIRST),
+                     0);
+    ck_assert_uint_eq(files.size(files.ctx, first), 0);
+    ck_assert_int_eq(files.read(files.ctx, first, 0, 1, &byte), ST_IO);
+    ck_assert_int_eq(files.write(files.ctx, first, 0, slice_from_text("y")), ST_IO);
+}
+END_TEST
+
+static void
+bell_cb(void *ctx)
+{
+    (void)ctx;
+}
+
+static void
+post_last_entry(const struct archive_worker *w, const struct keepers *t)
+{
+    struct blob *entry = t->log[t->log_count - 1];
+    struct archive_job *job = archive_job_new(ARCHIVE_WRITE);
+    job->write.entries = mem_alloc(sizeof *job->write.entries);
+    job->write.entries[job->write.count++] =
+        (struct archive_entry){blob_get(entry), blob_slice(entry)};
+    w->post(w->ctx, job);
+}
+
+START_TEST(the_thread_gives_jobs_back_and_writes_the_last_ones_before_it_ends)
+{
+    struct keepers t;
+    struct archive_thread *thread = NULL;
+    keepers_init(&t, 1u << 20);
+    ck_assert_int_eq(archive_thread_open(dir, bell_cb, NULL, &thread), ST_OK);
+    const struct archive_worker w = archive_thread_worker(thread);
+    ck_assert(!w.has_files);
+    for (int i = 0; i < 100; i++) {
+        struct mail *back = NULL;
+        keepers_publish(&t, 1, 100);
+        post_last_entry(&w, &t);
+        while (i < 50 && back == NULL)
+            back = w.take(w.ctx, true);
+        archive_jobs_free(back);
+    }
+    archive_thread_close(thread);
+    ck_assert_uint_eq(files.size(files.ctx, first),
+                      keepers_segment(&t, 1, 0).size_bytes);
+    keepers_fini(&t);
+}
+END_TEST
+
+Suite *
+archive_disk_suite(void)
+{
+    Suite *suite = suite_create("archive thread");
+    TCase *tc = tcase_create("disk");
+    tcase_set_timeout(tc, 60);
+    tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_add_test(tc, files_of_other_names_are_not_ours);
+    tcase_add_loop_test(
+        tc, a_folder_a_pipe_or_a_link_in_the_place_of_a_file_is_an_error, 0, 3);
+    tcase_add_test(tc,
+                   the_thread_gives_jobs_back_and_writes_the_last_ones_before_it_ends);
+    suite_add_tcase(suite, tc);
+    return suite;
+}

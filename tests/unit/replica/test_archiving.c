@@ -1,0 +1,238 @@
+/* Replicas with the keepers of their archives, which work whenever they are asked what has
+ * come back. */
+#include "archive/frame.h"
+#include "archive/keeper.h"
+#include "broker/fanout.h"
+#include "broker/inside.h"
+#include "broker/topics.h"
+#include "queue/level.h"
+#include "replica/archiving.h"
+#include "suites.h"
+#include "tests/unit/archive/memfiles.h"
+#include "tests/unit/replica/three.h"
+
+#define BODY_BYTES (128u << 10) /* a segment each */
+
+struct worker {
+    struct memfiles files;
+    struct keeper *keeper;
+    struct mailbox jobs;
+    struct mailbox done;
+    bool is_stuck;
+};
+
+static struct three t;
+static struct worker workers[NODES];
+static struct one *leader;
+static struct worker *leaders;
+
+static void
+put(void *box, struct archive_job *job)
+{
+    struct mail_chain chain = {0};
+    mail_chain_add(&chain, &job->mail);
+    (void)mailbox_put(box, &chain);
+}
+
+static void
+post(void *ctx, struct archive_job *job)
+{
+    put(&((struct worker *)ctx)->jobs, job);
+}
+
+static struct mail *
+take(void *ctx, bool is_waiting)
+{
+    struct worker *w = ctx;
+    if (w->is_stuck && !is_waiting)
+        return NULL;
+    for (struct mail *m = mailbox_take(&w->jobs), *next; m != NULL; m = next) {
+        next = m->next;
+        keeper_handle(w->keeper, CONTAINER_OF(m, struct archive_job, mail), t.now_ms);
+    }
+    (void)keeper_step(w->keeper, t.now_ms);
+    return mailbox_take(&w->done);
+}
+
+static void
+event_cb(void *ctx, const char *event, const char *fields)
+{
+    (void)ctx;
+    ck_assert_msg(strcmp(event, "archive.damaged") != 0, "%s %s", event, fields);
+}
+
+static void
+setup(void)
+{
+    uint64_t batch = 0;
+    three_start(&t);
+    for (int i = 0; i < NODES; i++) {
+        struct worker *w = memset(&workers[i], 0, sizeof *w);
+        const struct archive_files files = memfiles_table(&w->files);
+        w->keeper =
+            keeper_new(&files, &(struct keeper_callbacks){put, event_cb, &w->done});
+        t.nodes[i].archive = (struct archive_worker){post, take, w, false};
+        one_reopen(&t.nodes[i]);
+    }
+    leader = three_leader(&t);
+    leaders = &workers[leader->id - 1];
+    ck_assert_int_eq(
+        broker_raise_level(replica_broker(leader->replica), HF_LEVEL_NOW, &batch),
+        ST_OK);
+}
+
+static void
+teardown(void)
+{
+    three_end(&t);
+    for (struct worker *w = workers; w < workers + NODES; w++) {
+        keeper_free(w->keeper);
+        archive_jobs_free(mailbox_take(&w->jobs));
+        archive_jobs_free(mailbox_take(&w->done));
+        memfiles_clear(&w->files);
+    }
+}
+
+static struct queue *
+topic(void)
+{
+    return state_queue_by_name(replica_state(leader->replica), slice_from_text("news"));
+}
+
+/* Makes the topic first. Nothing is committed before the next turn. */
+static void
+publish(int count)
+{
+    static const uint8_t body[BODY_BYTES];
+    struct broker *b = replica_broker(leader->replica);
+    struct queue_spec spec = {.name = slice_from_text("news")};
+    struct record_publish p = {.fields = message_fields_default()};
+    const struct labels labels = {slice_from_text(""), slice_from_text("")};
+    settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
+    spec.settings[SETTING_ARCHIVE_MAX_BYTES] = 8 * BODY_BYTES;
+    if (topic() == NULL)
+        ck_assert_uint_eq(broker_create_topic(b, &spec), 0);
+    record_publish_set_body(&p, slice_from_text(""), slice_of(body, sizeof body));
+    p.fields.received_ms = broker_cluster_time_ms(b);
+    while (count-- > 0)
+        fanout_publish(b, part_of(topic()), &p, &labels);
+}
+
+static void
+assert_all_whole(void)
+{
+    for (int i = 0; i < NODES; i++)
+        ck_assert_pstr_eq(
+            memfiles_difference(&workers[i].files, replica_state(t.nodes[i].replica)),
+            NULL);
+}
+
+static uint64_t
+snapshot_index(void)
+{
+    struct replica_status status;
+    replica_get_status(leader->replica, &status);
+    return status.log.snapshot_index;
+}
+
+START_TEST(without_topics_the_keeper_gets_no_job)
+{
+    leaders->is_stuck = true;
+    replica_want_image(leader->replica, 1);
+    three_run(&t, 2000);
+    ck_assert_uint_gt(snapshot_index(), 0);
+    ck_assert_ptr_null(mailbox_take(&leaders->jobs));
+}
+END_TEST
+
+START_TEST(files_follow_the_commit_and_not_the_leaders_state)
+{
+    publish(3);
+    three_run(&t, 2000);
+    assert_all_whole();
+    uint64_t before = topic_archive_bytes(topic()->topic);
+    for (int i = 0; i < NODES; i++)
+        t.nodes[i].has_failed = &t.nodes[i] != leader;
+    publish(10); /* and so the first ones are dropped */
+    three_run(&t, 4000);
+    ck_assert_uint_eq(leaders->files.written_bytes, before);
+    ck_assert_uint_eq(archiving_status(leader->replica)->report.file_bytes, before);
+    for (int i = 0; i < NODES; i++)
+        t.nodes[i].has_failed = false;
+    three_run(&t, 8000);
+    assert_all_whole();
+}
+END_TEST
+
+START_TEST(a_snapshot_waits_for_the_sync_of_the_archives)
+{
+    publish(3);
+    three_run(&t, 200);
+    leaders->is_stuck = true;
+    replica_want_image(leader->replica, 1);
+    three_run(&t, 2000);
+    ck_assert_uint_eq(snapshot_index(), 0);
+    leaders->is_stuck = false;
+    while (snapshot_index() == 0)
+        three_run(&t, 1);
+    memfiles_power_cut(&leaders->files, 1);
+    assert_all_whole();
+}
+END_TEST
+
+START_TEST(P8_a_leader_takes_no_requests_while_too_much_waits_for_its_keeper)
+{
+    leaders->is_stuck = true;
+    for (uint32_t i = 0; i < ARCHIVING_BUSY_BYTES / BODY_BYTES; i++) {
+        ck_assert(replica_takes_requests(leader->replica));
+        publish(1);
+        three_run(&t, 2);
+    }
+    three_run(&t, 200);
+    ck_assert(!replica_takes_requests(leader->replica));
+    leaders->is_stuck = false;
+    three_run(&t, 2000);
+    ck_assert(replica_takes_requests(leader->replica));
+    assert_all_whole();
+}
+END_TEST
+
+START_TEST(the_leader_drops_what_no_majority_has_room_for)
+{
+    publish(7);
+    for (int i = 0; i < 2; i++) {
+        workers[i].files.total_bytes = 6 * BODY_BYTES; /* a third is the margin */
+        three_run(&t, 4000);
+        ck_assert_uint_eq(topic()->topic->count, i == 0 ? 7 : 3);
+    }
+    assert_all_whole();
+}
+END_TEST
+
+START_TEST(a_frame_that_is_none_is_refused)
+{
+    struct blob *body = blob_copy(slice_from_text("\3 short"));
+    ck_assert_int_eq(
+        replica_receive(t.nodes[0].replica, 2, ARCHIVE_FRAME, body, t.now_ms),
+        ST_INVALID);
+    blob_put(body);
+}
+END_TEST
+
+Suite *
+archiving_suite(void)
+{
+    Suite *suite = suite_create("archiving");
+    TCase *tc = tcase_create("archiving");
+    tcase_set_timeout(tc, 60);
+    tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_add_test(tc, without_topics_the_keeper_gets_no_job);
+    tcase_add_test(tc, files_follow_the_commit_and_not_the_leaders_state);
+    tcase_add_test(tc, a_snapshot_waits_for_the_sync_of_the_archives);
+    tcase_add_test(tc,
+                   P8_a_leader_takes_no_requests_while_too_much_waits_for_its_keeper);
+    tcase_add_test(tc, the_leader_drops_what_no_majority_has_room_for);
+    tcase_add_test(tc, a_frame_that_is_none_is_refused);
+    suite_add_tcase(suite, tc);
+    return suite;
+}
