@@ -3,6 +3,7 @@ noinst_LIBRARIES += src/base/libbase.a
 src_base_libbase_a_SOURCES = \
 	src/base/blob.c src/base/blob.h \
 	src/base/bytes.c src/base/bytes.h \
+	src/base/calendar.c src/base/calendar.h \
 	src/base/crc32c.c src/base/crc32c.h \
 	src/base/file.c src/base/file.h \
 	src/base/heap.c src/base/heap.h \

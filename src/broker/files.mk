@@ -20,6 +20,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/client.c src/broker/client.h \
 	src/broker/clock.c src/broker/clock.h \
 	src/broker/copy.c src/broker/copy.h \
+	src/broker/dead_letters.c src/broker/dead_letters.h \
 	src/broker/delay.c src/broker/delay.h \
 	src/broker/dispatch.c src/broker/dispatch.h \
 	src/broker/effects.c src/broker/effects.h \

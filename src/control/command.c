@@ -9,6 +9,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 struct command *
 command_new(struct node *n,
@@ -45,15 +46,18 @@ command_done(struct command *command)
     command_free(command);
 }
 
-void
-command_fail(struct command *command, enum control_exit exit, const char *format, ...)
+static void
+fail(struct command *command, enum control_exit exit, const char *format, va_list args)
+    PRINTF_LIKE(3, 0);
+
+static void
+fail(struct command *command, enum control_exit exit, const char *format, va_list args)
 {
     char text[512];
     struct json_writer w;
-    va_list args;
-    va_start(args, format);
     (void)vsnprintf(text, sizeof text, format, args);
-    va_end(args);
+    for (size_t size = strlen(text); !utf8_is_valid(slice_of(text, size));)
+        text[--size] = '\0'; /* it was cut inside a character */
     command->exit = exit;
     bytes_clear(&command->json);
     bytes_clear(&command->text);
@@ -61,9 +65,42 @@ command_fail(struct command *command, enum control_exit exit, const char *format
     json_object_begin(&w, NULL);
     json_put_string(&w, "error", text);
     json_put_u64(&w, "exit", exit);
+    if (command->code != 0)
+        json_put_u64(&w, "code", command->code);
     json_object_end(&w);
     bytes_put_text(&command->text, text);
     command_done(command);
+}
+
+void
+command_fail(struct command *command, enum control_exit exit, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    fail(command, exit, format, args);
+    va_end(args);
+}
+
+static enum control_exit
+exit_of_failure(unsigned code)
+{
+    if (code == FAILURE_DENIED)
+        return EXIT_DENIED;
+    if (code == FAILURE_NAME_TAKEN)
+        return EXIT_EXISTS;
+    if (code == FAILURE_NAME || code == FAILURE_TOPIC_FILTER)
+        return EXIT_USAGE;
+    return failure_kind(code) == FAILURE_KIND_ABSENT ? EXIT_NOT_FOUND : EXIT_REFUSED;
+}
+
+void
+command_refuse(struct command *command, unsigned code, const char *format, ...)
+{
+    va_list args;
+    command->code = (uint16_t)code;
+    va_start(args, format);
+    fail(command, exit_of_failure(code), format, args);
+    va_end(args);
 }
 
 /* Reads the strings of a JSON array, already known to be well formed. */

@@ -11,6 +11,9 @@ enum command_place {
     COMMAND_AT_LEADER = 1,
     COMMAND_AT_LEADER_IF_ANY = 2, /* here when there is none */
     COMMAND_ABOUT_LEADER = 3,     /* at the leader, also while it hands over */
+    /* At the leader, and not for the operator alone: it asks for its caller's rights
+     * (caller.h). */
+    COMMAND_BY_RIGHT = 4,
 };
 
 struct command_info {
@@ -26,6 +29,7 @@ struct command_info {
 extern const struct command_info COMMANDS_ADMIN[];    /* commands_admin.c */
 extern const struct command_info COMMANDS_BACKUP[];   /* commands_backup.c */
 extern const struct command_info COMMANDS_CLUSTER[];  /* commands_cluster.c */
+extern const struct command_info COMMANDS_CREATE[];   /* commands_create.c */
 extern const struct command_info COMMANDS_DLQ[];      /* commands_dlq.c */
 extern const struct command_info COMMANDS_KEY[];      /* commands_key.c */
 extern const struct command_info COMMANDS_LOGIN[];    /* commands_login.c */
@@ -35,6 +39,7 @@ extern const struct command_info COMMANDS_QUEUE[];    /* commands_queue.c */
 extern const struct command_info COMMANDS_RUN[];      /* commands_run.c */
 extern const struct command_info COMMANDS_SESSION[];  /* commands_session.c */
 extern const struct command_info COMMANDS_SETTINGS[]; /* commands_settings.c */
+extern const struct command_info COMMANDS_TOPIC[];    /* commands_topic.c */
 
 enum command_place command_place(const struct command *command);
 /* A node's id, 1 to 1000000 (node-id). False: it is none. */

@@ -1,7 +1,10 @@
 /* Arguments: one table of options; each command says which of them it takes. */
 #include "control/commands_args.h"
 
+#include "base/calendar.h"
+#include "control/caller.h"
 #include "queue/level.h"
+#include "queue/subscription.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,12 +18,24 @@ static const struct {
     enum command_option option;
     bool has_value;
 } OPTIONS[] = {
-    {"--queue", COMMAND_QUEUE, true},      {"--all", COMMAND_ALL, false},
-    {"--count", COMMAND_COUNT, true},      {"--filter", COMMAND_FILTER, true},
-    {"--dry-run", COMMAND_DRY, false},     {"--close", COMMAND_CLOSE, false},
-    {"--keep", COMMAND_KEEP, true},        {"--allow", COMMAND_ALLOW, true},
-    {"--rate", COMMAND_RATE, true},        {"--to", COMMAND_TO, true},
+    {"--queue", COMMAND_QUEUE, true},
+    {"--all", COMMAND_ALL, false},
+    {"--count", COMMAND_COUNT, true},
+    {"--filter", COMMAND_FILTER, true},
+    {"--dry-run", COMMAND_DRY, false},
+    {"--close", COMMAND_CLOSE, false},
+    {"--keep", COMMAND_KEEP, true},
+    {"--allow", COMMAND_ALLOW, true},
+    {"--rate", COMMAND_RATE, true},
+    {"--to", COMMAND_TO, true},
     {"--no-wait", COMMAND_NO_WAIT, false},
+    {"--tier", COMMAND_TIER, true},
+    {"--topic", COMMAND_TOPIC, true},
+    {"--subscription", COMMAND_SUBSCRIPTION, true},
+    {"--kinds", COMMAND_KINDS, true},
+    {"--prefix", COMMAND_PREFIX, true},
+    {"--from", COMMAND_FROM, true},
+    {"--key", COMMAND_KEY, true},
 };
 
 bool
@@ -87,6 +102,30 @@ set_option(struct command_args *args, enum command_option option, const char *va
     case COMMAND_CLOSE:
         args->is_close = true;
         return true;
+    case COMMAND_TOPIC:
+        args->topic = value;
+        return true;
+    case COMMAND_SUBSCRIPTION:
+        args->subscription = value;
+        return true;
+    case COMMAND_KINDS:
+        args->kinds = value;
+        return true;
+    case COMMAND_PREFIX:
+        args->prefix = value;
+        return true;
+    case COMMAND_FROM:
+        args->from = value;
+        return true;
+    case COMMAND_KEY:
+        args->key = value;
+        return value[0] != '\0' && strlen(value) <= LIMIT_KEY_BYTES;
+    case COMMAND_TIER:
+        args->tier = strcmp(value, "dev") == 0 ? TIER_DEV : TIER_STANDARD;
+        return args->tier == TIER_DEV || strcmp(value, "standard") == 0;
+    case COMMAND_SETTINGS:
+    case COMMAND_NO_WORD:
+        break;
     }
     return false;
 }
@@ -114,32 +153,94 @@ command_read_args(struct command *command,
                   unsigned options,
                   struct command_args *ret_args)
 {
-    struct command_args args = {.word = NULL};
+    struct command_args args = {.tier = TIER_STANDARD};
+    bool has_settings = (options & COMMAND_SETTINGS) != 0;
     for (size_t i = 2; i < command->argc; i++) {
         const char *word = command->argv[i];
         bool is_option = strncmp(word, "--", 2) == 0;
+        size_t begin = i;
         if (is_option && read_option(command, options, &i, &args))
             continue;
-        if (is_option || args.word != NULL) {
-            command_fail(command, EXIT_USAGE, "'%s' cannot stand here", word);
+        if (is_option || (options & COMMAND_NO_WORD) != 0 ||
+            (args.word != NULL && !has_settings)) {
+            command_fail(command, EXIT_USAGE,
+                         i > begin ? "the value of %s is missing or wrong"
+                                   : "'%s' cannot stand here",
+                         word);
             return false;
         }
-        args.word = word;
+        if (args.word == NULL)
+            args.word = word;
+        else
+            args.settings[args.setting_count++] = word;
+    }
+    if (has_settings && args.word == NULL) {
+        command_fail(command, EXIT_USAGE, "which %s? its name is wanted",
+                     command->argv[0]);
+        return false;
     }
     *ret_args = args;
     return true;
+}
+
+enum queue_kind
+command_kind_of(const struct command *command, const struct queue *q)
+{
+    if (q->topic != NULL)
+        return KIND_TOPIC;
+    if (q->subscription != NULL)
+        return KIND_SUBSCRIPTION;
+    return subscription_of_dlq(replica_state(command->node->replica), q) != NULL
+               ? KIND_DLQ
+               : KIND_QUEUE;
+}
+
+const char *
+command_kind_name(enum queue_kind kind)
+{
+    static const char *const names[] = {[KIND_QUEUE] = "queue",
+                                        [KIND_TOPIC] = "topic",
+                                        [KIND_SUBSCRIPTION] = "subscription",
+                                        [KIND_DLQ] = "dlq"};
+    return names[kind];
+}
+
+enum queue_kind
+command_noun_kind(const struct command *command)
+{
+    for (enum queue_kind kind = KIND_TOPIC; kind <= KIND_SUBSCRIPTION; kind++)
+        if (strcmp(command->argv[0], command_kind_name(kind)) == 0)
+            return kind;
+    return KIND_QUEUE;
+}
+
+const struct queue *
+command_find(struct command *command, enum queue_kind kind, const char *name)
+{
+    const struct queue *q = state_queue_by_name(replica_state(command->node->replica),
+                                                slice_from_text(name));
+    bool is_seen = q != NULL && caller_sees(command, q);
+    if (!is_seen && !caller_needs(command, ACCESS_TO_SEE, name))
+        return NULL;
+    if (q != NULL && (kind == KIND_QUEUE || kind == command_kind_of(command, q)))
+        return q;
+    unsigned code = kind == KIND_TOPIC          ? FAILURE_NO_TOPIC
+                    : kind == KIND_SUBSCRIPTION ? FAILURE_NO_SUBSCRIPTION
+                                                : FAILURE_NO_QUEUE;
+    command_refuse(command, code, "there is no %s '%s'%s%s", command_kind_name(kind),
+                   name, q != NULL ? ": that is a " : "",
+                   q != NULL ? command_kind_name(command_kind_of(command, q)) : "");
+    return NULL;
 }
 
 const struct queue *
 command_find_queue(struct command *command, const struct command_args *args)
 {
     const struct state *s = replica_state(command->node->replica);
+    const char *name = args->queue != NULL ? args->queue : command->own_queue;
     const struct queue *q = NULL;
-    if (args->queue != NULL) {
-        q = state_queue_by_name(s, slice_from_text(args->queue));
-        if (q == NULL)
-            command_fail(command, EXIT_NOT_FOUND, "there is no queue '%s'",
-                         args->queue);
+    if (name != NULL) {
+        q = command_find(command, KIND_QUEUE, name);
     } else if (s->queue_count == 1) {
         q = CONTAINER_OF(list_first(&s->queues), struct queue, in_state);
     } else {
@@ -153,6 +254,9 @@ command_find_queue(struct command *command, const struct command_args *args)
 void
 command_fail_status(struct command *command, enum status st, const char *not_found)
 {
+    command->code = st == ST_VERSION ? FAILURE_LEVEL
+                    : st == ST_FULL  ? FAILURE_NO_ROOM
+                                     : 0;
     if (st == ST_NOTFOUND)
         command_fail(command, EXIT_NOT_FOUND, "%s", not_found);
     else if (st == ST_VERSION)
@@ -176,6 +280,30 @@ command_fail_status(struct command *command, enum status st, const char *not_fou
                      "not done: %s", status_name(st));
 }
 
+void
+command_fail_code(struct command *command, unsigned code)
+{
+    if (code == FAILURE_LEVEL || code == FAILURE_NO_ROOM)
+        command_fail_status(command, code == FAILURE_LEVEL ? ST_VERSION : ST_FULL, "");
+    else
+        command_refuse(command, code, "%s", failure_text(code));
+}
+
+void
+command_answer(struct command *command)
+{
+    command_wait_batch(command, broker_barrier(replica_broker(command->node->replica)));
+}
+
+void
+command_answer_look(struct command *command)
+{
+    if (command->caller != NULL)
+        command_answer(command);
+    else
+        command_done(command);
+}
+
 const char *
 command_role_name(enum login_role role)
 {
@@ -193,6 +321,22 @@ command_login_name(const char *queue,
                    (int)(LIMIT_USERNAME_BYTES - 1 - strlen(name)), queue, name);
 }
 
+bool
+command_read_time(struct command *command, const char *text, uint64_t *ret_ms)
+{
+    uint64_t now_ms = broker_cluster_time_ms(replica_broker(command->node->replica));
+    uint64_t ms = 0;
+    if (text != NULL && calendar_parse(text, now_ms, &ms) != ST_OK) {
+        command_fail(command, EXIT_USAGE,
+                     "'%.64s' is no time: write it like 2026-11-09T10:00Z, with its "
+                     "zone, or like '2h ago'",
+                     text);
+        return false;
+    }
+    *ret_ms = text != NULL && ms == 0 ? 1 : ms;
+    return true;
+}
+
 void
 command_time(uint64_t ms, char ret_text[COMMAND_TIME_BYTES])
 {
@@ -207,25 +351,36 @@ command_time(uint64_t ms, char ret_text[COMMAND_TIME_BYTES])
 }
 
 void
-command_list(struct command *command, const char *name, command_put_cb *put_cb)
+command_list(struct command *command,
+             unsigned options,
+             const char *name,
+             command_put_cb *put_cb)
 {
     const struct state *s = replica_state(command->node->replica);
     struct command_args args;
     struct json_writer w;
-    if (!command_read_args(command, COMMAND_QUEUE, &args))
+    if (!command_read_args(command, options | COMMAND_NO_WORD, &args))
         return;
+    enum queue_kind kind = args.topic != NULL          ? KIND_TOPIC
+                           : args.subscription != NULL ? KIND_SUBSCRIPTION
+                                                       : KIND_QUEUE;
+    const char *named = kind == KIND_TOPIC          ? args.topic
+                        : kind == KIND_SUBSCRIPTION ? args.subscription
+                                                    : args.queue;
     const struct queue *only = NULL;
-    if (args.queue != NULL && (only = command_find_queue(command, &args)) == NULL)
+    if (named != NULL && (only = command_find(command, kind, named)) == NULL)
         return;
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     json_array_begin(&w, name);
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (only == NULL || only == q)
+        bool is_fed = kind == KIND_TOPIC && q->subscription != NULL &&
+                      q->subscription->topic == only;
+        if ((only == NULL || only == q || is_fed) && caller_sees(command, q))
             put_cb(command, &w, q);
     }
     json_array_end(&w);
     json_object_end(&w);
-    command_done(command);
+    command_answer_look(command);
 }

@@ -8,17 +8,34 @@
 #include "control/commands.h"
 
 enum command_option {
-    COMMAND_QUEUE = 1,      /* --queue NAME */
-    COMMAND_ALL = 2,        /* --all */
-    COMMAND_COUNT = 4,      /* --count N */
-    COMMAND_FILTER = 8,     /* --filter NAME=VALUE[,NAME=VALUE]... */
-    COMMAND_DRY = 16,       /* --dry-run */
-    COMMAND_CLOSE = 32,     /* --close */
-    COMMAND_KEEP = 64,      /* --keep SECS */
-    COMMAND_ALLOW = 128,    /* --allow RULES */
-    COMMAND_RATE = 256,     /* --rate N */
-    COMMAND_TO = 512,       /* --to NAME */
-    COMMAND_NO_WAIT = 1024, /* --no-wait */
+    COMMAND_QUEUE = 1 << 0,         /* --queue NAME */
+    COMMAND_ALL = 1 << 1,           /* --all */
+    COMMAND_COUNT = 1 << 2,         /* --count N */
+    COMMAND_FILTER = 1 << 3,        /* --filter NAME=VALUE[,NAME=VALUE]... */
+    COMMAND_DRY = 1 << 4,           /* --dry-run */
+    COMMAND_CLOSE = 1 << 5,         /* --close */
+    COMMAND_KEEP = 1 << 6,          /* --keep SECS */
+    COMMAND_ALLOW = 1 << 7,         /* --allow RULES */
+    COMMAND_RATE = 1 << 8,          /* --rate N */
+    COMMAND_TO = 1 << 9,            /* --to NAME, or TIME */
+    COMMAND_NO_WAIT = 1 << 10,      /* --no-wait */
+    COMMAND_TIER = 1 << 11,         /* --tier standard|dev */
+    COMMAND_TOPIC = 1 << 12,        /* --topic NAME */
+    COMMAND_SUBSCRIPTION = 1 << 13, /* --subscription NAME */
+    COMMAND_KINDS = 1 << 14,        /* --kinds KIND,... */
+    COMMAND_PREFIX = 1 << 15,       /* --prefix PATH */
+    COMMAND_FROM = 1 << 16,         /* --from TIME */
+    COMMAND_KEY = 1 << 17,          /* --key KEY */
+    COMMAND_SETTINGS = 1 << 18,     /* no option: a name, then SETTING=VALUE... */
+    COMMAND_NO_WORD = 1 << 19,      /* no option: there are options alone */
+};
+
+/* What has a name among the queues. */
+enum queue_kind {
+    KIND_QUEUE,
+    KIND_TOPIC,
+    KIND_SUBSCRIPTION,
+    KIND_DLQ, /* a subscription's NAME.dlq */
 };
 
 struct command_args {
@@ -27,6 +44,15 @@ struct command_args {
     const char *filter;
     const char *allow;
     const char *to;
+    const char *topic;
+    const char *subscription;
+    const char *kinds;
+    const char *prefix;
+    const char *from;
+    const char *key;
+    const char *settings[CONTROL_ARGS_MAX];
+    size_t setting_count;
+    enum queue_tier tier;
     uint32_t count; /* 0: not given */
     uint32_t keep_secs;
     uint32_t rate;
@@ -41,18 +67,36 @@ struct command_args {
 bool command_read_args(struct command *command,
                        unsigned options,
                        struct command_args *ret_args) MUST_USE;
-/* The queue that is named, or the only one there is. NULL: the command has failed and
+/* The queue that is named, or the caller's own, or the only one there is. NULL: the command has failed and
  * is gone. */
 const struct queue *command_find_queue(struct command *command,
                                        const struct command_args *args) MUST_USE;
-/* Answers with a list named so: what put_cb adds to it for each queue, or for the one
- * of --queue. */
+enum queue_kind command_kind_of(const struct command *command, const struct queue *q);
+const char *command_kind_name(enum queue_kind kind);
+/* The kind that the command's noun names. */
+enum queue_kind command_noun_kind(const struct command *command);
+/* What has this name and kind, if the caller may see it; KIND_QUEUE stands for all
+ * kinds. NULL: the command has failed and is gone. */
+const struct queue *
+command_find(struct command *command, enum queue_kind kind, const char *name) MUST_USE;
+/* Answers when all that was decided so far is committed: no answer is stale. */
+void command_answer(struct command *command);
+/* The same for a command that only looks. The operator is answered at once, and so can
+ * look at a cluster that commits nothing. */
+void command_answer_look(struct command *command);
+/* Answers with a list named so: what put_cb adds to it for each queue that the caller
+ * may see; --queue or --subscription names one, --topic its subscriptions. */
 typedef void
 command_put_cb(struct command *command, struct json_writer *w, const struct queue *q);
-void command_list(struct command *command, const char *name, command_put_cb *put_cb);
+void command_list(struct command *command,
+                  unsigned options,
+                  const char *name,
+                  command_put_cb *put_cb);
 /* Fails for a status that the broker gave. */
 void
 command_fail_status(struct command *command, enum status st, const char *not_found);
+/* The same for a failure's code. */
+void command_fail_code(struct command *command, unsigned code);
 
 const char *command_role_name(enum login_role role);
 /* What a queue's login is called unless it is given another name: its queue and role. */
@@ -64,6 +108,10 @@ void command_login_name(const char *queue,
 bool command_read_id(const char *text, struct uuid *ret_id);
 /* The digits of a number that is not 0. */
 bool command_read_number(const char *text, uint64_t *ret_number);
+/* A time of base/calendar.h, by the cluster's clock; 0 only when text is NULL. False: the
+ * command has failed and is gone. */
+bool
+command_read_time(struct command *command, const char *text, uint64_t *ret_ms) MUST_USE;
 /* Milliseconds since 1970 as "2026-11-30T12:00:00.123Z". */
 #define COMMAND_TIME_BYTES 32
 void command_time(uint64_t ms, char ret_text[COMMAND_TIME_BYTES]);

@@ -200,6 +200,9 @@ command_bulk_run(struct command *command,
         .key = job->bulk.key,
         .reasons = job->bulk.reasons,
         .before_ms = job->bulk.before_ms,
+        .most = args->count,
     };
-    command_start_run(command, q, &spec);
+    command_answer_start(
+        command, q, &spec,
+        broker_start_run(replica_broker(command->node->replica), q, &spec));
 }

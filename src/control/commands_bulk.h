@@ -3,8 +3,7 @@
 #ifndef HF_CONTROL_COMMANDS_BULK_H
 #define HF_CONTROL_COMMANDS_BULK_H
 
-#include "broker/runner.h"
-#include "control/commands_args.h"
+#include "control/commands_run.h"
 
 /* Takes the command. Each record is committed before the next one is decided, and other
  * work is done in between; the command is answered after the last one. places: of
@@ -13,13 +12,9 @@ void command_bulk(struct command *command,
                   const struct command_args *args,
                   bool is_redrive,
                   uint8_t places);
-/* The same as a run, by --queue, --filter, --rate and --to. */
+/* The same as a run, by --queue, --filter, --count, --rate and --to. */
 void command_bulk_run(struct command *command,
                       const struct command_args *args,
                       enum run_kind kind);
-/* Starts it and answers with it (commands_run.c). */
-void command_start_run(struct command *command,
-                       const struct queue *q,
-                       const struct run_spec *spec);
 
 #endif

@@ -49,7 +49,7 @@ list_of_queue(struct command *command, struct json_writer *w, const struct queue
 static void
 run_login_list(struct command *command)
 {
-    command_list(command, "logins", list_of_queue);
+    command_list(command, COMMAND_QUEUE, "logins", list_of_queue);
 }
 
 static void

@@ -45,7 +45,7 @@ list_of_queue(struct command *command, struct json_writer *w, const struct queue
 static void
 run_session_list(struct command *command)
 {
-    command_list(command, "sessions", list_of_queue);
+    command_list(command, COMMAND_QUEUE, "sessions", list_of_queue);
 }
 
 static void

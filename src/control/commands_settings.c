@@ -1,12 +1,41 @@
-/* Commands: queue set, which changes the limits and other settings of a queue that is
- * there, also those that an administrator can only read. Nothing that a queue has is
- * taken away by a lower limit: the answer says what it means for what is there. */
+/* Commands: the verb set, which changes the limits and other settings of a queue, topic or
+ * subscription, also those that an administrator can only read. Nothing that a queue has
+ * is taken away by a lower limit: the answer says what it means for what is there. */
 #include "control/commands_settings.h"
 
-#include "control/commands_args.h"
+#include "broker/topics.h"
+#include "control/caller.h"
 
 #include <stdio.h>
 #include <string.h>
+
+#define BIT(name) (UINT64_C(1) << SETTING_##name)
+
+#define OF_ARCHIVES     (BIT(ARCHIVE_DAYS) | BIT(ARCHIVE_MAX_BYTES))
+#define OF_DAYS         (BIT(MAX_REPLAYS_PER_DAY) | BIT(MAX_REDRIVES_PER_DAY))
+/* They would part a subscription from its dead letters or its topic. */
+#define OF_PLAIN_QUEUES (BIT(DEAD_LETTERS_TO) | BIT(DELETE_UNUSED_SECS))
+#define OF_CONNECTIONS                                                                 \
+    (BIT(MAX_WS_MSG_LEN) | BIT(NO_REPLY_TIMEOUT_SECS) | BIT(MAX_TASKS) |               \
+     BIT(MAX_WRITE_QUEUE_BYTES) | BIT(MESSAGE_TIMEOUT_SECS))
+#define OF_HISTORY                                                                     \
+    (BIT(STATS_FREQUENCY_SECS) | BIT(STATS_RETENTION_YRS) |                            \
+     BIT(USAGE_FREQUENCY_SECS) | BIT(USAGE_RETENTION_YRS))
+#define OF_PUBLISHES                                                                   \
+    (BIT(DELAY_SECS) | BIT(MAX_MESSAGE_BYTES) | BIT(DEFAULT_DURABILITY) |              \
+     BIT(CONTENT_DEDUP) | BIT(DEDUP_WINDOW_SECS))
+
+bool
+command_has_setting(enum queue_kind kind, enum setting_id id)
+{
+    static const uint64_t settings[] = {
+        [KIND_QUEUE] = ~(OF_ARCHIVES | OF_DAYS),
+        [KIND_TOPIC] = OF_ARCHIVES | OF_CONNECTIONS | OF_HISTORY | OF_PUBLISHES,
+        [KIND_SUBSCRIPTION] = ~(OF_ARCHIVES | OF_PLAIN_QUEUES),
+        [KIND_DLQ] = ~(OF_ARCHIVES | OF_DAYS | OF_PLAIN_QUEUES),
+    };
+    return (settings[kind] >> id & 1) != 0;
+}
 
 void
 command_format_setting(const struct state *s,
@@ -57,6 +86,12 @@ read_target(struct command *command, const char *name, uint64_t *ret_number)
                      name);
         return false;
     }
+    if (q != NULL && q->topic != NULL) {
+        command_refuse(command, FAILURE_IS_TOPIC,
+                       "dead-letters-to: '%s' is a topic, which holds no messages",
+                       name);
+        return false;
+    }
     *ret_number = q == NULL ? 0 : q->number;
     return true;
 }
@@ -90,12 +125,13 @@ has_setting(const struct record_settings_set *set, enum setting_id id)
 
 bool
 command_read_settings(struct command *command,
-                      size_t first,
+                      const struct command_args *args,
+                      enum queue_kind kind,
                       struct record_settings_set *ret_set)
 {
     struct record_settings_set set = {.count = 0};
-    for (size_t i = first; i < command->argc; i++) {
-        const char *word = command->argv[i];
+    for (size_t i = 0; i < args->setting_count; i++) {
+        const char *word = args->settings[i];
         const char *equals = strchr(word, '=');
         size_t size = equals != NULL ? (size_t)(equals - word) : strlen(word);
         enum setting_id id = setting_find(slice_of(word, size));
@@ -104,8 +140,11 @@ command_read_settings(struct command *command,
             command_fail(command, EXIT_USAGE, "'%s' is no SETTING=VALUE", word);
         else if (id == SETTING_COUNT)
             command_fail(command, EXIT_USAGE,
-                         "there is no setting '%.*s': queue show lists them", (int)size,
-                         word);
+                         "there is no setting '%.*s': %s show lists them", (int)size,
+                         word, command->argv[0]);
+        else if (!command_has_setting(kind, id))
+            command_fail(command, EXIT_USAGE, "%s is no setting of a %s",
+                         setting_info(id)->name, command_kind_name(kind));
         else if (has_setting(&set, id))
             command_fail(command, EXIT_USAGE, "%s is given twice",
                          setting_info(id)->name);
@@ -120,7 +159,31 @@ command_read_settings(struct command *command,
     return true;
 }
 
-/* --- queue set --- */
+/* False: it is too long. */
+static bool
+copy_given(const char *given, char *out, size_t size)
+{
+    return given == NULL || (size_t)snprintf(out, size, "%s", given) < size;
+}
+
+bool
+command_read_filter(struct command *command,
+                    const struct command_args *args,
+                    struct filter *filter)
+{
+    if (copy_given(args->kinds, filter->kinds, sizeof filter->kinds) &&
+        copy_given(args->prefix, filter->prefix, sizeof filter->prefix) &&
+        filter_is_good(filter))
+        return true;
+    command_refuse(
+        command, FAILURE_TOPIC_FILTER,
+        "a kind has 1 to %d characters, all kinds with their commas at most %d, and a "
+        "prefix at most %d: printable ASCII without blank, comma, quote and backslash",
+        LIMIT_KIND_BYTES, LIMIT_KINDS_BYTES, LIMIT_PATH_BYTES);
+    return false;
+}
+
+/* --- set --- */
 
 /* What is there is above the new limit: what that means. */
 static void
@@ -151,11 +214,24 @@ put_note(struct bytes *out,
                        "set in its holdfast.conf");
 }
 
-/* Before the change is made: it tells the old values too. */
+static void
+describe_filter(struct command *command,
+                struct json_writer *w,
+                const struct filter *old,
+                const struct filter *now)
+{
+    json_put_string(w, "kinds", now->kinds);
+    json_put_string(w, "prefix", now->prefix);
+    bytes_printf(&command->text, "%-28s '%s', was '%s'\n%-28s '%s', was '%s'", "kinds",
+                 now->kinds, old->kinds, "prefix", now->prefix, old->prefix);
+}
+
+/* Before the change is made: it tells the old values too. filter: NULL if it stays. */
 static void
 describe(struct command *command,
          const struct queue *q,
-         const struct record_settings_set *set)
+         const struct record_settings_set *set,
+         const struct filter *filter)
 {
     const struct state *s = replica_state(command->node->replica);
     struct json_writer w;
@@ -166,7 +242,9 @@ describe(struct command *command,
     broker_queue_live(replica_broker(command->node->replica), q, &live);
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
-    json_put_string(&w, "queue", q->name);
+    json_put_string(&w, command->argv[0], q->name);
+    if (filter != NULL)
+        describe_filter(command, &w, &q->subscription->fields.filter, filter);
     json_object_begin(&w, "settings");
     for (uint32_t i = 0; i < set->count; i++)
         command_put_setting(&w, s, set->items[i].id, set->items[i].value);
@@ -177,8 +255,9 @@ describe(struct command *command,
         command_format_setting(s, id, q->settings[id], old);
         command_format_setting(s, id, set->items[i].value, now);
         command_put_setting(&w, s, id, q->settings[id]);
-        bytes_printf(&command->text, "%s%-28s %s, was %s", i > 0 ? "\n" : "",
-                     setting_info(id)->name, now, old);
+        bytes_printf(&command->text, "%s%-28s %s, was %s",
+                     command->text.size > 0 ? "\n" : "", setting_info(id)->name, now,
+                     old);
         put_note(&notes, q, live.tasks, id, set->items[i].value);
     }
     json_object_end(&w);
@@ -189,28 +268,72 @@ describe(struct command *command,
     bytes_fini(&notes);
 }
 
+/* How much of the nodes a name may use is for who makes names, and how often a
+ * subscription may ask for runs is for who has its topic. False: the command has failed
+ * and is gone. */
+static bool
+check_right(struct command *command, const struct queue *q, enum setting_id id)
+{
+    bool is_quota = id == SETTING_ARCHIVE_MAX_BYTES ||
+                    (id < SETTING_MANUAL_COUNT && !setting_info(id)->is_writable);
+    const struct queue *owner = (OF_DAYS >> id & 1) != 0 ? q->subscription->topic : q;
+    return caller_needs(command, is_quota ? ACCESS_ADMIN : ACCESS_TO_SET, owner->name);
+}
+
+/* The settings go first: a filter that was read is not refused. */
 static void
-run_queue_set(struct command *command)
+change(struct command *command,
+       const struct queue *q,
+       const struct record_settings_set *set,
+       const struct filter *filter)
 {
     struct broker *b = replica_broker(command->node->replica);
-    const struct command_args args = {.queue = command->argv[2]};
-    struct record_settings_set set;
     uint64_t batch = 0;
-    if (!command_read_settings(command, 3, &set))
-        return;
-    const struct queue *q = command_find_queue(command, &args);
-    if (q == NULL)
-        return;
-    describe(command, q, &set);
-    enum status st = broker_set_settings(b, slice_from_text(q->name), &set, &batch);
-    if (st == ST_OK)
-        command_wait_batch(command, batch);
-    else
+    describe(command, q, set, filter);
+    enum status st =
+        set->count == 0 ? ST_OK
+                        : broker_set_settings(b, slice_from_text(q->name), set, &batch);
+    unsigned code = st == ST_OK && filter != NULL ? broker_set_filter(b, q, filter) : 0;
+    if (st != ST_OK)
         command_fail_status(command, st, "there is no such queue");
+    else if (code != 0)
+        command_fail_code(command, code);
+    else
+        command_answer(command);
+}
+
+static void
+run_change(struct command *command)
+{
+    enum queue_kind noun = command_noun_kind(command);
+    unsigned options = noun == KIND_SUBSCRIPTION ? COMMAND_KINDS | COMMAND_PREFIX : 0;
+    struct command_args args;
+    struct record_settings_set set;
+    if (!command_read_args(command, options | COMMAND_SETTINGS, &args))
+        return;
+    const struct queue *q = command_find(command, noun, args.word);
+    if (q == NULL ||
+        !command_read_settings(command, &args, command_kind_of(command, q), &set))
+        return;
+    for (uint32_t i = 0; i < set.count; i++)
+        if (!check_right(command, q, set.items[i].id))
+            return;
+    if (args.kinds == NULL && args.prefix == NULL) {
+        change(command, q, &set, NULL);
+        return;
+    }
+    struct filter filter = q->subscription->fields.filter;
+    if (caller_needs(command, ACCESS_TO_SET, q->subscription->topic->name) &&
+        command_read_filter(command, &args, &filter))
+        change(command, q, &set, &filter);
 }
 
 const struct command_info COMMANDS_SETTINGS[] = {
-    {"queue", "set", COMMAND_AT_LEADER, 2, 1 + SETTING_COUNT, run_queue_set,
+    {"queue", "set", COMMAND_AT_LEADER, 2, 1 + SETTING_COUNT, run_change,
      "queue set NAME SETTING=VALUE..."},
+    {"topic", "set", COMMAND_BY_RIGHT, 2, 1 + SETTING_COUNT, run_change,
+     "topic set NAME SETTING=VALUE..."},
+    {"subscription", "set", COMMAND_BY_RIGHT, 2, 5 + SETTING_COUNT, run_change,
+     "subscription set NAME [SETTING=VALUE...] [--kinds KIND,...] [--prefix PATH]"},
     {.noun = NULL},
 };

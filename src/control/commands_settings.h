@@ -2,14 +2,20 @@
 #ifndef HF_CONTROL_COMMANDS_SETTINGS_H
 #define HF_CONTROL_COMMANDS_SETTINGS_H
 
-#include "base/json.h"
-#include "control/commands.h"
+#include "control/commands_args.h"
 
-/* Reads argv from first on: each setting at most once, each value in its range. False:
- * the command has failed (EXIT_USAGE) and is gone. */
+/* Whether the setting means anything for that kind. */
+bool command_has_setting(enum queue_kind kind, enum setting_id id);
+/* Those of args: each one of that kind, at most once and in its range. False: the command
+ * has failed and is gone. */
 bool command_read_settings(struct command *command,
-                           size_t first,
+                           const struct command_args *args,
+                           enum queue_kind kind,
                            struct record_settings_set *ret_set) MUST_USE;
+/* Changes what --kinds and --prefix give. False: the same. */
+bool command_read_filter(struct command *command,
+                         const struct command_args *args,
+                         struct filter *filter) MUST_USE;
 /* A value as people write it: a word, a number, or the queue of dead-letters-to ("": they
  * stay). */
 #define COMMAND_SETTING_BYTES (LIMIT_QUEUE_NAME_BYTES + 1)

@@ -19,6 +19,7 @@
 #include "control/exit.h"
 #include "node/node.h"
 
+struct access_key;
 struct control_stream;
 
 #define CONTROL_REQUEST (CLUSTER_FRAME_USER + 0)
@@ -37,9 +38,14 @@ struct command {
     struct node *node;
     size_t argc;
     char *argv[CONTROL_ARGS_MAX]; /* owned */
+    /* Who asks (caller.h); NULL: the operator, who may do everything. And the queue that
+     * is meant where none is named, or NULL. Both are borrowed until it is done. */
+    const struct access_key *caller;
+    const char *own_queue;
     struct bytes json;
     struct bytes text;
     enum control_exit exit;
+    uint16_t code; /* of parcel/failure.h; 0: exit says all */
     uint64_t deadline_ms;
     uint64_t id;         /* of a forwarded one, or of its request to the broker */
     uint64_t peer;       /* and the node that runs it */
@@ -70,6 +76,9 @@ void control_take_parcel(struct control *c, struct parcel *parcel);
 void command_done(struct command *command);
 void
 command_fail(struct command *command, enum control_exit exit, const char *format, ...)
+    PRINTF_LIKE(3, 4);
+/* The same with a failure's code, from which the exit follows. */
+void command_refuse(struct command *command, unsigned code, const char *format, ...)
     PRINTF_LIKE(3, 4);
 /* Asks the leader, this node or another: done_cb gets what it answered, by the
  * deadline. line: {"argv":[...]}. */

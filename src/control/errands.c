@@ -88,11 +88,12 @@ run(struct errands *e, struct command *command)
     enum command_place place = command_place(command);
     bool was_forwarded = command->done_cb == asked_done_cb; /* never twice */
     replica_get_status(n->replica, &status);
-    if (place == COMMAND_AT_LEADER && is_between_leaders(n, &status))
+    if ((place == COMMAND_AT_LEADER || place == COMMAND_BY_RIGHT) &&
+        is_between_leaders(n, &status))
         list_push_back(&e->held, &command->link);
     else if (place == COMMAND_HERE || status.is_serving)
         command_run(command);
-    else if (was_forwarded)
+    else if (was_forwarded || command->caller != NULL) /* no frame has a caller */
         command_fail(command, EXIT_NO_LEADER, "the leader has just changed: try again");
     else if (n->is_removed && place != COMMAND_AT_LEADER_IF_ANY)
         command_answer_removed(command);

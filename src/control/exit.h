@@ -11,6 +11,7 @@ enum control_exit {
     EXIT_NOT_FOUND = 4,
     EXIT_EXISTS = 5,  /* or a node has it open */
     EXIT_REFUSED = 7, /* understood, and not possible as things are */
+    EXIT_DENIED = 8,  /* its caller does not have the right */
 };
 
 #endif

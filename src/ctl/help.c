@@ -61,6 +61,7 @@ put_options(struct bytes *out, const struct ctl_command *c)
             put_option(out, option_info((enum option_id)i),
                        i == OPTION_COUNT    ? c->count_help
                        : i == OPTION_FILTER ? c->filter_help
+                       : i == OPTION_TO     ? c->to_help
                                             : NULL);
 }
 

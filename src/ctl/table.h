@@ -35,8 +35,9 @@ struct ctl_command {
     enum ctl_exit (*question_cb)(const struct options *o,
                                  bool is_wss,
                                  struct bytes *ret_question);
-    const char *count_help; /* of --count and of --filter; NULL: what options.c says */
+    const char *count_help; /* of --count, --filter, --to; NULL: as in options.h */
     const char *filter_help;
+    const char *to_help;
     bool is_stream; /* --json: a document a line, for as long as it runs */
     /* ON_MACHINE and ON_SOCKET; argv is what follows noun and verb. NULL: the node does
      * it, with words and options as they are (ctl_control). */

@@ -30,6 +30,10 @@ enum access_right {
     ACCESS_ADMIN = 1 << 4,  /* queues, keys, cluster */
 };
 
+/* Each of these shows that a name is there, with its counters and settings. */
+#define ACCESS_TO_SEE (ACCESS_INSPECT | ACCESS_MANAGE | ACCESS_ADMIN)
+#define ACCESS_TO_SET (ACCESS_MANAGE | ACCESS_ADMIN)
+
 struct access_rule {
     uint8_t pattern_size;
     bool is_prefix; /* a * was behind it */

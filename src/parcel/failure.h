@@ -178,7 +178,13 @@ enum failure_kind {
     X(FAILURE_ARCHIVE_GONE, 640, ABSENT,                                               \
       "The archive has dropped messages that the replay had not come to.")             \
     X(FAILURE_ARCHIVE_READ, 641, SERVER,                                               \
-      "The archive could not be read for five minutes.")
+      "The archive could not be read for five minutes.")                           \
+    /* Commands of two words, and access keys of administrators */                     \
+    X(FAILURE_DENIED, 660, LOGIN, "The login does not have the right to do this.")     \
+    X(FAILURE_ARGUMENT, 661, REQUEST, "A field of the command is missing or wrong.")   \
+    X(FAILURE_NOT_NOW, 662, CONFLICT, "Not possible as things are.")                   \
+    X(FAILURE_BY_RUN, 663, REQUEST,                                                    \
+      "The dead letters of a subscription are redriven by the command dlq redrive.")
 /* clang-format on */
 
 #define FAILURE_LINE(name, number, kind, text) name = number,

@@ -26,6 +26,11 @@
     X(YES, FLAG, is_sure, "yes", NULL, 0, 0, OWN, "do not ask") \
     X(DRY_RUN, FLAG, is_dry_run, "dry-run", NULL, 0, 0, NODE, "say what would be done, and do nothing") \
     X(CONFIG, FILE, config, "config", "FILE", 0, 0, OWN, "configuration of the node") \
+    X(TOPIC, TEXT, topic, "topic", "NAME", 0, 0, NODE, "the topic") \
+    X(SUBSCRIPTION, TEXT, subscription, "subscription", "NAME", 0, 0, NODE, "the subscription") \
+    X(KINDS, TEXT, kinds, "kinds", "KIND,...", 0, 0, NODE, "only messages of these kinds; empty: all") \
+    X(PREFIX, TEXT, prefix, "prefix", "PATH", 0, 0, NODE, "only paths that begin so; empty: all") \
+    X(FROM, TEXT, from, "from", "TIME", 0, 0, NODE, "like 2026-11-09T10:00Z, or 2h ago") \
     X(TO, TEXT, to, "to", "TARGET", 0, 0, NODE, "the node, or the queue, that takes over") \
     X(RATE, NUMBER, rate, "rate", "N", 1, 1000000, NODE, "so many messages a second at most") \
     X(TIER, TEXT, tier, "tier", "standard|dev", 0, 0, NODE, "size of the queue") \
@@ -53,7 +58,7 @@
     X(DELAY, NUMBER, delay_secs, "delay", "SECS", 0, 172800, OWN, "until it is ready") \
     X(PRIORITY, NUMBER, priority, "priority", "N", 1, 16, OWN, "1 goes first, 16 last (8)") \
     X(TTL, NUMBER, ttl_secs, "ttl", "SECS", 1, 4294967, OWN, "until it expires") \
-    X(KEY, TEXT, key, "key", "KEY", 0, 0, OWN, "the publisher's key") \
+    X(KEY, TEXT, key, "key", "KEY", 0, 0, NODE, "the publisher's key") \
     X(BINARY, FLAG, is_binary, "binary", NULL, 0, 0, OWN, "any bytes rather than text") \
     X(COPY, FLAG, is_copy, "copy", NULL, 0, 0, OWN, "the copy queue") \
     X(CAPACITY, NUMBER, capacity, "capacity", "N", 1, 1024, OWN, "how many may be held (256)") \

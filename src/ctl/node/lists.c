@@ -1,4 +1,4 @@
-/* Lists of a node: queues, members, sessions, logins, keys: as tables that fit the terminal.
+/* Lists of a node: queues, members, sessions and so on, as tables that fit the terminal.
  */
 #include "ctl/cli/answer.h"
 #include "ctl/cli/terminal.h"
@@ -21,7 +21,7 @@ struct column {
     enum cell kind;
 };
 
-#define COLUMNS_MAX 8
+#define COLUMNS_MAX 9
 
 struct list {
     const char *words[2];
@@ -39,8 +39,9 @@ static const struct list QUEUES = {{"queue", "list"},
                                     {"dead", "dead_letter", CELL_NUMBER},
                                     {"publishers", "publishers", CELL_NUMBER},
                                     {"subscribers", "subscribers", CELL_NUMBER},
-                                    {"bytes", "memory_bytes", CELL_NUMBER}},
-                                   8};
+                                    {"bytes", "memory_bytes", CELL_NUMBER},
+                                    {"kind", "kind", CELL_TEXT}},
+                                   9};
 static const struct list MEMBERS = {{"cluster", "members"},
                                     "members",
                                     {{"node", "id", CELL_NUMBER},
@@ -85,6 +86,38 @@ static const struct list RUNS = {{"run", "list"},
                                   {"of", "total", CELL_NUMBER},
                                   {"started (UTC)", "started_ms", CELL_TIME}},
                                  7};
+
+static const struct list TOPICS = {{"topic", "list"},
+                                   "topics",
+                                   {{"name", "topic", CELL_TEXT},
+                                    {"subscriptions", "subscriptions", CELL_NUMBER},
+                                    {"published", "published", CELL_NUMBER},
+                                    {"archived", "archive_messages", CELL_NUMBER},
+                                    {"bytes", "archive_bytes", CELL_NUMBER},
+                                    {"since (UTC)", "archive_since_ms", CELL_TIME}},
+                                   6};
+
+static const struct list SUBSCRIPTIONS = {{"subscription", "list"},
+                                          "subscriptions",
+                                          {{"name", "subscription", CELL_TEXT},
+                                           {"topic", "topic", CELL_TEXT},
+                                           {"state", "state", CELL_TEXT},
+                                           {"messages", "messages", CELL_NUMBER},
+                                           {"lag", "lag", CELL_NUMBER},
+                                           {"dead", "dead_letter", CELL_NUMBER},
+                                           {"missed", "missed", CELL_NUMBER}},
+                                          7};
+
+static const struct list REPLAYS = {{"replay", "list"},
+                                    "runs",
+                                    {{"run", "run", CELL_TEXT},
+                                     {"subscription", "queue", CELL_TEXT},
+                                     {"kind", "kind", CELL_TEXT},
+                                     {"state", "state", CELL_TEXT},
+                                     {"messages", "moved", CELL_NUMBER},
+                                     {"from (UTC)", "from_ms", CELL_TIME},
+                                     {"to", "to_ms", CELL_TIME}},
+                                    7};
 
 static void
 put_cell(struct grid *g, const struct json_object *row, const struct column *c)
@@ -205,4 +238,28 @@ ctl_run_list(const struct options *o, int argc, char **argv)
     (void)argc;
     (void)argv;
     return run_list(o, &RUNS);
+}
+
+enum ctl_exit
+ctl_topic_list(const struct options *o, int argc, char **argv)
+{
+    (void)argc;
+    (void)argv;
+    return run_list(o, &TOPICS);
+}
+
+enum ctl_exit
+ctl_subscription_list(const struct options *o, int argc, char **argv)
+{
+    (void)argc;
+    (void)argv;
+    return run_list(o, &SUBSCRIPTIONS);
+}
+
+enum ctl_exit
+ctl_replay_list(const struct options *o, int argc, char **argv)
+{
+    (void)argc;
+    (void)argv;
+    return run_list(o, &REPLAYS);
 }

@@ -122,3 +122,15 @@ ctl_run_watch(const struct options *o, int argc, char **argv)
 {
     return ask_and_watch(o, "run", "show", argc, argv);
 }
+
+enum ctl_exit
+ctl_replay_start(const struct options *o, int argc, char **argv)
+{
+    return ask_and_watch(o, "replay", "start", argc, argv);
+}
+
+enum ctl_exit
+ctl_replay_watch(const struct options *o, int argc, char **argv)
+{
+    return ask_and_watch(o, "replay", "show", argc, argv);
+}

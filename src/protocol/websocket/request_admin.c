@@ -1,4 +1,5 @@
 /* Administrator: the commands (manual, "Administrators"), one reader a command. */
+#include "base/calendar.h"
 #include "protocol/websocket/fields.h"
 
 #include <string.h>
@@ -35,30 +36,6 @@ read_livestats(struct request_parser *p, struct request *r, uint16_t *code)
     return true;
 }
 
-static bool
-is_leap(uint32_t year)
-{
-    return (year % 4 == 0 && year % 100 != 0) || year % 400 == 0;
-}
-
-static uint32_t
-month_days(uint32_t year, uint32_t month)
-{
-    static const uint8_t days[] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
-    return days[month - 1] + (month == 2 && is_leap(year) ? 1u : 0u);
-}
-
-/* Days from 1 January 1970, in the Gregorian calendar. */
-static uint64_t
-days_since_1970(uint32_t year, uint32_t month, uint32_t day)
-{
-    uint64_t before = year - 1;
-    uint64_t days = before * 365 + before / 4 - before / 100 + before / 400 - 719162;
-    for (uint32_t m = 1; m < month; m++)
-        days += month_days(year, m);
-    return days + day - 1;
-}
-
 static void
 read_date(struct request_parser *p, struct admin_fields *f, uint16_t *code)
 {
@@ -67,7 +44,7 @@ read_date(struct request_parser *p, struct admin_fields *f, uint16_t *code)
         field_whole(json_find(&p->object, "year"), YEAR_LEAST, YEAR_MOST, &year);
     bool has_month = field_whole(json_find(&p->object, "month"), 1, 12, &month);
     /* A day that only some months have is judged when year and month are known. */
-    uint32_t days = has_year && has_month ? month_days(year, month) : 31;
+    uint32_t days = has_year && has_month ? calendar_month_days(year, month) : 31;
     bool has_day = field_whole(json_find(&p->object, "day"), 1, days, &day);
     if (!has_year)
         code_add(code, FAILURE_YEAR);
@@ -77,7 +54,7 @@ read_date(struct request_parser *p, struct admin_fields *f, uint16_t *code)
         code_add(code, FAILURE_DAY);
     f->has_date = has_year && has_month && has_day;
     if (f->has_date)
-        f->day = days_since_1970(year, month, day);
+        f->day = calendar_day(year, month, day);
 }
 
 static bool

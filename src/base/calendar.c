@@ -1,0 +1,140 @@
+/* Calendar: a time is read from left to right, and a mistake spoils the whole scan. */
+#include "base/calendar.h"
+
+#include <string.h>
+
+#define SECOND_MS   INT64_C(1000)
+#define MINUTE_MS   (60 * SECOND_MS)
+#define HOUR_MS     (60 * MINUTE_MS)
+#define DAY_MS      (24 * HOUR_MS)
+#define DIGITS      "0123456789"
+#define DIGITS_MOST 9 /* of one number */
+
+static bool
+is_leap(uint32_t year)
+{
+    return (year % 4 == 0 && year % 100 != 0) || year % 400 == 0;
+}
+
+uint32_t
+calendar_month_days(uint32_t year, uint32_t month)
+{
+    static const uint8_t days[] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
+    return days[month - 1] + (month == 2 && is_leap(year) ? 1u : 0u);
+}
+
+uint64_t
+calendar_day(uint32_t year, uint32_t month, uint32_t day)
+{
+    uint64_t before = year - 1;
+    uint64_t days = before * 365 + before / 4 - before / 100 + before / 400 - 719162;
+    for (uint32_t m = 1; m < month; m++)
+        days += calendar_month_days(year, m);
+    return days + day - 1;
+}
+
+struct scan {
+    const char *at;
+    bool is_bad;
+};
+
+static bool
+take(struct scan *s, char c)
+{
+    bool is_there = *s->at == c;
+    s->at += is_there;
+    return is_there;
+}
+
+static void
+expect(struct scan *s, char c)
+{
+    s->is_bad |= !take(s, c);
+}
+
+/* Of exactly so many digits. The result is in the range, also after a mistake. */
+static uint32_t
+take_number(struct scan *s, size_t digits, uint32_t least, uint32_t most)
+{
+    uint32_t number = 0;
+    s->is_bad |= digits == 0 || digits > DIGITS_MOST || strspn(s->at, DIGITS) != digits;
+    for (size_t i = 0; i < digits && !s->is_bad; i++)
+        number = 10 * number + (uint32_t)(*s->at++ - '0');
+    s->is_bad |= number < least || number > most;
+    return s->is_bad ? least : number;
+}
+
+static int64_t
+take_hour_and_minute(struct scan *s)
+{
+    int64_t ms = take_number(s, 2, 0, 23) * HOUR_MS;
+    expect(s, ':');
+    return ms + take_number(s, 2, 0, 59) * MINUTE_MS;
+}
+
+static int64_t
+take_seconds(struct scan *s)
+{
+    int64_t ms = take_number(s, 2, 0, 59) * SECOND_MS;
+    if (!take(s, '.'))
+        return ms;
+    size_t digits = strspn(s->at, DIGITS);
+    int64_t fraction = take_number(s, digits, 0, UINT32_MAX) * SECOND_MS;
+    for (size_t i = 0; i < digits; i++)
+        fraction /= 10;
+    return ms + fraction;
+}
+
+static int64_t
+take_date(struct scan *s)
+{
+    uint32_t year = take_number(s, 4, 1970, 9999);
+    expect(s, '-');
+    uint32_t month = take_number(s, 2, 1, 12);
+    expect(s, '-');
+    uint32_t day = take_number(s, 2, 1, calendar_month_days(year, month));
+    int64_t ms = (int64_t)calendar_day(year, month, day) * DAY_MS;
+    if (!take(s, 'T'))
+        return ms;
+    ms += take_hour_and_minute(s);
+    if (take(s, ':'))
+        ms += take_seconds(s);
+    if (take(s, '+'))
+        return ms - take_hour_and_minute(s);
+    if (take(s, '-'))
+        return ms + take_hour_and_minute(s);
+    expect(s, 'Z');
+    return ms;
+}
+
+/* Each unit once at most, the larger ones first. */
+static int64_t
+take_duration(struct scan *s)
+{
+    static const int64_t units_ms[] = {DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS};
+    int64_t ms = 0;
+    for (size_t i = 0; i < sizeof units_ms / sizeof units_ms[0]; i++) {
+        size_t digits = strspn(s->at, DIGITS);
+        if (s->at[digits] != "dhms"[i])
+            continue;
+        ms += take_number(s, digits, 0, UINT32_MAX) * units_ms[i];
+        s->at++;
+    }
+    return ms;
+}
+
+enum status
+calendar_parse(const char *text, uint64_t now_ms, uint64_t *ret_ms)
+{
+    struct scan s = {.at = text};
+    int64_t ms = (int64_t)now_ms - take_duration(&s);
+    const char *end = s.at == text ? "now" : " ago";
+    if (s.at == text && strcmp(text, end) != 0) {
+        ms = take_date(&s);
+        end = "";
+    }
+    if (s.is_bad || strcmp(s.at, end) != 0 || ms < 0)
+        return ST_INVALID;
+    *ret_ms = (uint64_t)ms;
+    return ST_OK;
+}

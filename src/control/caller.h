@@ -1,0 +1,19 @@
+/* Caller: the rights of whoever gives a command. holdfast-topics(7) has the table.
+ *
+ * A caller is an access key without its secrets, whichever way the command came. Rights
+ * are on names, so they are asked for before a name is looked up: a refusal does not
+ * tell a stranger whether the name is in use. For src/control/commands*.c alone. */
+#ifndef HF_CONTROL_CALLER_H
+#define HF_CONTROL_CALLER_H
+
+#include "control/control.h"
+#include "parcel/access.h"
+
+/* Whether the caller has one of these rights on the name. */
+bool caller_has(const struct command *command, uint8_t rights, const char *name);
+/* Whether it may see q: a subscription is seen from its topic too. */
+bool caller_sees(const struct command *command, const struct queue *q);
+/* As caller_has(). False: the command has failed (FAILURE_DENIED) and is gone. */
+bool caller_needs(struct command *command, uint8_t rights, const char *name) MUST_USE;
+
+#endif
