@@ -9,8 +9,8 @@
 
 /* The leader has checked the rules: they can be read, unless a newer program knows more
  * of them. A key whose rules cannot be read may do nothing. */
-static void
-fill_key(struct access_key *key, const struct record_access *fields)
+void
+access_fill_key(struct access_key *key, const struct record_access *fields)
 {
     const char *error = NULL;
     key->id_size = (uint8_t)fields->id.size;
@@ -31,7 +31,7 @@ access_keys_of(const struct state *s)
     struct access_keys *set = access_keys_new((uint32_t)s->access.count);
     struct access_key *key = set->keys;
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n))
-        fill_key(key++, &CONTAINER_OF(n, struct kept_access, in_access)->fields);
+        access_fill_key(key++, &CONTAINER_OF(n, struct kept_access, in_access)->fields);
     access_keys_sort(set);
     return set;
 }

@@ -8,6 +8,8 @@
 
 struct broker;
 
+/* Fills a key that is all zero. */
+void access_fill_key(struct access_key *key, const struct record_access *fields);
 /* All keys of a state, on any node: one reference. */
 struct access_keys *access_keys_of(const struct state *s)
     __attribute__((returns_nonnull));

@@ -11,6 +11,7 @@
 #include "broker/inside.h"
 #include "broker/lease.h"
 #include "broker/publish.h"
+#include "broker/rights.h"
 #include "broker/session.h"
 #include "broker/stats.h"
 #include "broker/timer.h"
@@ -231,6 +232,8 @@ void
 admin_push(struct broker *b, struct client *c)
 {
     assert(c->push_ms > 0);
+    if (!rights_allow(b, c, ADMIN_GETLIVESTATS))
+        return; /* its key is gone */
     struct push *push = mem_calloc(1, sizeof *push);
     push->parcel.conn = c->id;
     push->parcel.kind = PARCEL_PUSH;
@@ -264,10 +267,32 @@ read_command(const struct broker *b, struct client *c, struct request *r)
                                    : admin_read_list(part, b->clock.time_ms, r);
 }
 
+/* It leaves like a reply, so behind those before it, and the node runs it on its way. */
+static void
+pass_to_node(struct broker *b, struct client *c, struct request *r)
+{
+    struct admin_remote *remote = &r->admin->remote;
+    if (r->code != 0) {
+        refuse(b, c, r, r->code);
+        return;
+    }
+    remote->caller = mem_alloc(sizeof *remote->caller);
+    rights_of(b, c, remote->caller);
+    memcpy(remote->queue, c->part->queue->name, sizeof remote->queue);
+    reply_ok(b, c, r, REPLY_STATUS, batch_barrier(b));
+}
+
 void
 admin_handle(struct broker *b, struct client *c, struct request *r)
 {
+    if (!rights_allow(b, c, r->admin->command)) {
+        refuse(b, c, r, lowest(r, FAILURE_DENIED));
+        return;
+    }
     switch (r->admin->command) {
+    case ADMIN_REMOTE:
+        pass_to_node(b, c, r);
+        return;
     case ADMIN_GETLIVESTATS:
         live_stats(b, c, r);
         return;

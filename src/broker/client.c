@@ -99,6 +99,7 @@ client_free(struct broker *b, struct client *c)
         b->last_client = NULL;
     if (c->login != NULL)
         parcel_free(&c->login->parcel);
+    mem_free_secret(c->key_login);
     mem_free(c);
 }
 

@@ -35,6 +35,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/part.c src/broker/part.h \
 	src/broker/pass_on.c \
 	src/broker/publish.c src/broker/publish.h \
+	src/broker/rights.c src/broker/rights.h \
 	src/broker/runner.c src/broker/runner.h \
 	src/broker/session.c src/broker/session.h \
 	src/broker/settle.c src/broker/settle.h \

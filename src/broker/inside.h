@@ -118,6 +118,7 @@ struct client {
     uint64_t taken_bytes; /* of messages that have left their queue and are not sent */
     struct timer push;
     uint64_t push_ms;
+    struct login_fields *key_login; /* of one with an access key (broker/rights.h) */
     enum client_phase phase;
     enum queue_type type;
     enum login_role role;

@@ -11,6 +11,7 @@
 #include "broker/inside.h"
 #include "broker/link.h"
 #include "broker/publish.h"
+#include "broker/rights.h"
 #include "broker/session.h"
 
 #include <assert.h>
@@ -50,7 +51,9 @@ login_handle(struct broker *b, struct request *r)
         close_unknown(b, r);
         return;
     }
-    client_new(b, part_of(q), r);
+    struct client *c = client_new(b, part_of(q), r);
+    if (rights_take_key(b, c, r->login))
+        broker_verified(b, c->id, true);
 }
 
 /* The connection is forgotten; its CLOSED will find nobody. */
@@ -84,6 +87,8 @@ check(struct broker *b, struct client *c, const struct request *r)
     uint64_t most = session_most_capacity(c->part->queue);
     if (c->role == ROLE_ADMIN && c->type == QUEUE_COPY)
         return FAILURE_ADMIN_COPY;
+    if (!rights_allow(b, c, ADMIN_GETLIVESTATS))
+        return FAILURE_DENIED;
     unsigned code = check_session(b, c, login);
     if (code != 0)
         return code;

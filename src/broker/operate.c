@@ -287,6 +287,8 @@ broker_ask(struct broker *b, struct slice name, struct request *r)
         return ST_OK;
     }
     r->admin->has_subscribe = false;
+    if (request_is_remote(r))
+        r->code = FAILURE_COMMAND; /* the operator gives it as it is */
     admin_handle(b, &nobody, r);
     return ST_OK;
 }

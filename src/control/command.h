@@ -1,4 +1,4 @@
-/* Command: its life, for control.c and errands.c. Who runs one needs control.h only. */
+/* Command: its life, for the ways it comes by. Who runs one needs control.h only. */
 #ifndef HF_CONTROL_COMMAND_H
 #define HF_CONTROL_COMMAND_H
 

@@ -39,6 +39,15 @@ static const struct {
 };
 
 bool
+command_is_option(struct slice name, bool has_value)
+{
+    for (size_t i = 0; i < sizeof OPTIONS / sizeof OPTIONS[0]; i++)
+        if (slice_equal(name, slice_from_text(OPTIONS[i].name + strlen("--"))))
+            return OPTIONS[i].has_value == has_value;
+    return false;
+}
+
+bool
 command_read_number(const char *text, uint64_t *ret_number)
 {
     uint64_t number = 0;

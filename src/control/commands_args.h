@@ -62,6 +62,8 @@ struct command_args {
     bool has_no_wait;
 };
 
+/* Whether any command has the option --NAME, with a value or without. */
+bool command_is_option(struct slice name, bool has_value);
 /* options: of enum command_option, those that the command has. Pointers are into argv.
  * False: the command has failed (EXIT_USAGE) and is gone. */
 bool command_read_args(struct command *command,

@@ -26,12 +26,6 @@ command_run_kind(enum run_kind kind)
     return KINDS[kind];
 }
 
-static bool
-is_replay(const struct queue_run *run)
-{
-    return run->kind == RUN_REPLAY || run->kind == RUN_DRY_REPLAY;
-}
-
 /* A replay takes as long as its dry run took to read the archive, or as its rate says.
  * What its consumers add is not known. */
 static uint64_t
@@ -97,7 +91,7 @@ command_put_run(struct command *command,
         json_put_string(w, "failure", failure_text(run->failure));
     bytes_printf(text, "%srun %s %s: %llu", text->size > 0 ? "\n" : "", id,
                  STATES[run->state], (unsigned long long)run->moved);
-    if (is_replay(run))
+    if (run_is_replay(run->kind))
         put_replay(text, w, q, run);
     else
         bytes_printf(text, " of %llu messages of queue %s %s%s%s",
@@ -146,7 +140,7 @@ command_answer_start(struct command *command,
 static bool
 is_of_noun(const struct command *command, const struct queue_run *run)
 {
-    return is_replay(run) || strcmp(command->argv[0], "run") == 0;
+    return run_is_replay(run->kind) || strcmp(command->argv[0], "run") == 0;
 }
 
 /* The queue of the run that the command names. NULL: the command has failed and is

@@ -42,6 +42,7 @@ struct command {
      * is meant where none is named, or NULL. Both are borrowed until it is done. */
     const struct access_key *caller;
     const char *own_queue;
+    bool wants_text; /* a caller gets the JSON alone, unless it asks */
     struct bytes json;
     struct bytes text;
     enum control_exit exit;

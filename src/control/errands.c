@@ -79,9 +79,8 @@ is_between_leaders(const struct node *n, const struct replica_status *status)
             !status->is_frozen);
 }
 
-/* Here or on the leader, wherever its table says. */
-static void
-run(struct errands *e, struct command *command)
+void
+errands_run(struct errands *e, struct command *command)
 {
     struct node *n = e->node;
     struct replica_status status;
@@ -111,7 +110,7 @@ void
 errands_begin(struct errands *e, struct command *command, struct slice line)
 {
     if (command_read(command, line) == ST_OK)
-        run(e, command);
+        errands_run(e, command);
     else
         command_fail(command, EXIT_USAGE,
                      "a line {\"argv\":[\"noun\",\"verb\"]} is wanted");
@@ -205,7 +204,7 @@ turn_held(struct errands *e, uint64_t now_ms)
             is_between_leaders(e->node, &status))
             continue;
         list_remove(&command->link);
-        run(e, command);
+        errands_run(e, command);
     }
 }
 

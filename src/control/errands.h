@@ -15,7 +15,9 @@ struct errands {
 };
 
 void errands_init(struct errands *e, struct node *n);
-/* Runs what the line {"argv":[...]} says, here or on the leader. */
+/* Runs it here or on the leader, wherever its table says. */
+void errands_run(struct errands *e, struct command *command);
+/* The same with the words of a line {"argv":[...]}. */
 void errands_begin(struct errands *e, struct command *command, struct slice line);
 /* See control_frame(). */
 enum status errands_frame(struct errands *e,

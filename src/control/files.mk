@@ -24,4 +24,5 @@ src_control_libcontrol_a_SOURCES = \
 	src/control/control.c src/control/control.h \
 	src/control/errands.c src/control/errands.h \
 	src/control/exit.h \
+	src/control/remote.c src/control/remote.h \
 	src/control/stream.c src/control/stream.h

@@ -88,6 +88,9 @@ right(const struct ctl_command *c)
         return "For whoever may read the files.";
     case RIGHT_NODE:
         return "For root and the group of the socket.";
+    case RIGHT_BY_NAME:
+        return "For root and the group of the socket, or by the rights in "
+               "holdfast-topics(7).";
     case RIGHT_LOGIN:
         return "With a login of the queue.";
     case RIGHT_ADMIN:

@@ -3,6 +3,7 @@
 #include "base/version.h"
 #include "ctl/cli/nearest.h"
 #include "ctl/node/control_client.h"
+#include "ctl/queue/admin.h"
 #include "ctl/queue/context.h"
 #include "ctl/queue/filter.h"
 #include "ctl/table.h"
@@ -65,8 +66,10 @@ is_client(const struct options *o, const struct ctl_command *c)
         return true;
     if ((o->given & OPT(QUEUE)) != 0) /* a login has one queue */
         return false;
-    return (url != NULL && url[0] != '\0') || context_is_in_use() ||
-           !control_is_there(o);
+    bool has_place = (url != NULL && url[0] != '\0') || context_is_in_use();
+    if (c->right == RIGHT_BY_NAME) /* it is not about the queue of that place */
+        return has_place && !control_is_there(o);
+    return has_place || !control_is_there(o);
 }
 
 static enum ctl_exit
@@ -122,8 +125,10 @@ run_command(const struct options *o,
         code = agree(o, c, argc > used ? argv[used] : NULL);
     if (code != CTL_DONE)
         return code;
-    if (o->state->is_client)
+    if (o->state->is_client && c->wss_cb != NULL)
         return c->wss_cb(o, argc - used, argv + used);
+    if (o->state->is_client)
+        o->state->ask_cb = admin_ask_remote;
     if (c->run_cb != NULL)
         return c->run_cb(o, argc - used, argv + used);
     return ctl_control(o, argc, (const char *const *)argv);

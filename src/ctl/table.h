@@ -12,10 +12,11 @@
 #define ON_WSS     (1u << 2) /* as a client of a queue */
 
 enum ctl_right {
-    RIGHT_ANY,   /* of the files it reads */
-    RIGHT_NODE,  /* root, or the group of the control socket */
-    RIGHT_LOGIN, /* a login of the queue, of the command's role */
-    RIGHT_ADMIN, /* the administrator's login of the queue */
+    RIGHT_ANY,     /* of the files it reads */
+    RIGHT_NODE,    /* root, or the group of the control socket */
+    RIGHT_LOGIN,   /* a login of the queue, of the command's role */
+    RIGHT_ADMIN,   /* the administrator's login of the queue */
+    RIGHT_BY_NAME, /* that of the node, or rights on what the command names */
 };
 
 struct ctl_command {
@@ -42,9 +43,8 @@ struct ctl_command {
     /* ON_MACHINE and ON_SOCKET; argv is what follows noun and verb. NULL: the node does
      * it, with words and options as they are (ctl_control). */
     enum ctl_exit (*run_cb)(const struct options *o, int argc, char **argv);
-    enum ctl_exit (*wss_cb)(const struct options *o,
-                            int argc,
-                            char **argv); /* ON_WSS */
+    /* ON_WSS. NULL: as on the socket, and the node is asked over wss. */
+    enum ctl_exit (*wss_cb)(const struct options *o, int argc, char **argv);
 };
 
 struct ctl_noun {

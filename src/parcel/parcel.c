@@ -99,6 +99,10 @@ free_request(struct request *r)
         mem_free_secret(r->login);
     } else if (r->parcel.kind == PARCEL_ADMIN && r->admin != NULL) {
         blob_put(r->admin->publish.body);
+        blob_put(r->admin->remote.request);
+        mem_free(r->admin->remote.caller);
+        blob_put_secret(r->admin->remote.result);
+        blob_put_secret(r->admin->remote.text);
         mem_free(r->admin);
     } else if (r->parcel.kind == PARCEL_PUBLISH) {
         blob_put(r->publish.body);

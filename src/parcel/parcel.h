@@ -173,6 +173,7 @@ enum admin_command {
     ADMIN_REDRIVE,
     ADMIN_PURGE,
     ADMIN_HISTORY,
+    ADMIN_REMOTE, /* of two words: one of holdfastctl's (control/remote.h) */
 };
 
 enum bulk_place {
@@ -194,6 +195,19 @@ struct admin_bulk {
     struct uuid after;
 };
 
+struct access_key;
+
+/* A command of holdfastctl that an administrator gives. */
+struct admin_remote {
+    struct blob *request; /* the JSON object as it came */
+    /* The broker adds who asks (malloc'ed), and where: */
+    struct access_key *caller;
+    char queue[LIMIT_QUEUE_NAME_BYTES + 1];
+    /* The node adds the answer, which may have passwords: */
+    struct blob *result; /* a JSON object */
+    struct blob *text;   /* for people, or NULL; of a failure: its reason */
+};
+
 struct admin_fields {
     enum admin_command command;
     bool has_subscribe;
@@ -210,6 +224,7 @@ struct admin_fields {
     struct publish_fields publish;
     struct record_settings_set settings;
     struct admin_bulk bulk; /* REDRIVE, PURGE: with count at most; filters of a list */
+    struct admin_remote remote;
 };
 
 /* A family byte (4, 6, or 0 when it is not known), then the IPv4 address, or the first
@@ -258,6 +273,7 @@ enum reply_shape {
     REPLY_STATS,       /* {"status":"Success.","csv":"rows"} of getstats */
     REPLY_USAGE,       /* the same of getusage */
     REPLY_BULK,        /* {"status":"Success.","count":N,"more":..,"last":..} */
+    REPLY_RESULT,      /* {"status":"Success.","result":{..}} */
     REPLY_STORY,       /* {"status":"Success.","id":..,..,"csv":"rows"} */
 };
 
@@ -327,6 +343,12 @@ struct request {
  * context. kind LOGIN and ADMIN get their fields allocated, zeroed. */
 struct request *
 request_new(enum parcel_kind kind, uint64_t conn, struct slice context) MUST_USE;
+
+static inline bool
+request_is_remote(const struct request *r)
+{
+    return r->parcel.kind == PARCEL_ADMIN && r->admin->command == ADMIN_REMOTE;
+}
 
 struct signal {
     struct parcel parcel;

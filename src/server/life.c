@@ -415,6 +415,7 @@ node_close(struct node *n)
     pages_close(n->pages); /* its thread rings the loop's bell */
     if (n->net != NULL)
         net_close(n->net);
+    n->net = NULL; /* commands that end from here on have no client to tell */
     if (n->control != NULL)
         control_close(n->control);
     struct cluster *cluster = n->cluster;

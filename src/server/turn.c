@@ -10,6 +10,7 @@
 
 #include "base/version.h"
 #include "control/control.h"
+#include "control/remote.h"
 #include "node/certificates.h"
 #include "node/directory.h"
 #include "node/members.h"
@@ -75,8 +76,21 @@ update_route(struct node *n)
 }
 
 static void
+send_answer_cb(struct node *n, struct parcel *parcel)
+{
+    if (n->net == NULL) { /* stopping */
+        parcel_free(parcel);
+        return;
+    }
+    net_send(n->net, parcel);
+    net_flush(n->net);
+}
+
+/* True: a command has run, whose decisions wait for the next turn. */
+static bool
 send_parcels(struct node *n)
 {
+    bool has_run = false;
     struct mail_chain chain = {0};
     replica_take_parcels(n->replica, node_now_ms(), &chain);
     struct mail *mail = chain.first;
@@ -85,22 +99,25 @@ send_parcels(struct node *n)
         struct parcel *parcel = (struct parcel *)(void *)mail;
         if ((parcel->conn & CONTROL_CONN) != 0)
             control_take_parcel(n->control, parcel);
+        else if (remote_take(n, parcel, send_answer_cb))
+            has_run = true;
         else
             net_send(n->net, parcel);
         mail = next;
     }
     net_flush(n->net);
+    return has_run;
 }
 
 static void
-arm_timer(struct node *n)
+arm_timer(struct node *n, bool has_work)
 {
     uint64_t now = node_now_ms();
     uint64_t at = replica_deadline(n->replica);
     if (auth_deadline(n->auth) < at && !replica_is_handing_over(n->replica))
         at = auth_deadline(n->auth);
     uint64_t delay = at > now ? at - now : 0;
-    if (n->mail != NULL && replica_takes_requests(n->replica))
+    if (has_work || (n->mail != NULL && replica_takes_requests(n->replica)))
         delay = 0;
     if (n->stop_until_ms != 0 && delay > 10)
         delay = 10;
@@ -145,13 +162,13 @@ turn_cb(uv_prepare_t *prepare)
     update_route(n);
     node_watch_disk(n);
     node_watch_memory(n, now);
-    send_parcels(n);
+    bool has_work = send_parcels(n);
     control_turn(n->control, now);
     certificates_turn(n, now);
     pages_turn(n->pages, now);
     node_watch_start(n, now);
     node_go_on_stopping(n, now);
-    arm_timer(n);
+    arm_timer(n, has_work);
 }
 
 static void

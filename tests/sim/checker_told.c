@@ -352,6 +352,7 @@ told_admin(struct checker *k,
     case ADMIN_REDRIVE:
     case ADMIN_PURGE:
     case ADMIN_HISTORY:
+    case ADMIN_REMOTE:
         break;
     }
 }

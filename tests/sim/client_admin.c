@@ -44,6 +44,7 @@ fill(struct sim *s, struct op *op, struct admin_fields *fields)
     case ADMIN_REDRIVE: /* by an operator: client_redrive.c */
     case ADMIN_PURGE:
     case ADMIN_HISTORY:
+    case ADMIN_REMOTE:
         return false;
     case ADMIN_GETMSG:
     case ADMIN_DELMSG:

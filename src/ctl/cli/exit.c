@@ -47,6 +47,11 @@ exit_of_reply(uint16_t code)
 {
     if (code == 0)
         return CTL_DONE;
+    if (code == FAILURE_ARGUMENT || code == FAILURE_NAME ||
+        code == FAILURE_TOPIC_FILTER)
+        return CTL_USAGE;
+    if (code == FAILURE_NAME_TAKEN)
+        return CTL_EXISTS;
     switch (failure_kind(code)) {
     case FAILURE_KIND_LOGIN:
         return CTL_DENIED;

@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 
 /* Exit codes by kind of failure: holdfastctl(8); exit.h says which kind is which. 0
- * to 5 and 7 are the control socket's too. */
+ * to 5, 7 and 8 are the control socket's too. */
 enum ctl_exit {
     CTL_DONE = 0,
     CTL_FAILED = 1,
@@ -21,6 +21,9 @@ enum ctl_exit {
     CTL_TIMEOUT = 9,     /* no answer in time: it may have been done */
 };
 
+struct control_answer;
+struct options;
+
 /* Of one run. */
 struct ctl_state {
     bool has_document; /* the one of --json is written */
@@ -32,9 +35,12 @@ struct ctl_state {
     size_t lists_used;
     char username[129]; /* from a prompt; wiped at the end */
     char password[129];
+    /* Does the work of control_ask() where no control socket is asked; or NULL. */
+    enum ctl_exit (*ask_cb)(const struct options *o,
+                            int argc,
+                            const char *const *argv,
+                            struct control_answer *ret_answer);
 };
-
-struct options;
 
 /* "holdfastctl: ..." on standard error; the first becomes the "error" of --json.
  * Returns code. */

@@ -197,6 +197,8 @@ control_ask(const struct options *o,
             const char *const *argv,
             struct control_answer *ret_answer)
 {
+    if (o->state->ask_cb != NULL)
+        return o->state->ask_cb(o, argc, argv, ret_answer);
     int fd = -1;
     struct bytes reply = {0};
     struct control_answer answer = {.exit = CTL_FAILED};

@@ -67,7 +67,7 @@ ask_queue(struct admin *a, struct slice request)
 }
 
 enum ctl_exit
-admin_ask(struct admin *a, struct slice request)
+admin_exchange(struct admin *a, struct slice request)
 {
     const struct options *o = a->options;
     enum ctl_exit code =
@@ -76,6 +76,16 @@ admin_ask(struct admin *a, struct slice request)
         return code;
     if (!answer_parse(a->reply, &a->fields))
         return ctl_fail(o, CTL_FAILED, "the reply cannot be read");
+    return CTL_DONE;
+}
+
+enum ctl_exit
+admin_ask(struct admin *a, struct slice request)
+{
+    const struct options *o = a->options;
+    enum ctl_exit code = admin_exchange(a, request);
+    if (code != CTL_DONE)
+        return code;
     if (answer_code(&a->fields) == FAILURE_NO_MESSAGE)
         return ctl_fail(o, CTL_NOT_FOUND, "there is no such message");
     if (answer_code(&a->fields) != 0)

@@ -22,6 +22,13 @@ void admin_end(struct admin *a); /* also after a failed admin_begin */
 /* {"cmd":cmd, ...} out, its reply back. CTL_DONE: a good reply is in a. A failure code
  * was said; no such message is CTL_NOT_FOUND. */
 enum ctl_exit admin_ask(struct admin *a, struct slice request) MUST_USE;
+/* The same, but a failure code is the caller's to look at. */
+enum ctl_exit admin_exchange(struct admin *a, struct slice request) MUST_USE;
+/* control_ask() as a client: a command of two words, over a connection of its own. */
+enum ctl_exit admin_ask_remote(const struct options *o,
+                               int argc,
+                               const char *const *argv,
+                               struct control_answer *ret_answer) MUST_USE;
 
 /* CTL_USAGE, which was said: id is none of a message. NULL is fine. */
 enum ctl_exit admin_check_id(const struct options *o, const char *id) MUST_USE;

@@ -5,6 +5,7 @@ src_ctl_queue_libqueue_a_SOURCES = \
 	src/ctl/queue/admin.c src/ctl/queue/admin.h \
 	src/ctl/queue/admin_bulk.c \
 	src/ctl/queue/admin_list.c \
+	src/ctl/queue/admin_remote.c \
 	src/ctl/queue/bench.c \
 	src/ctl/queue/context.c src/ctl/queue/context.h \
 	src/ctl/queue/filter.c src/ctl/queue/filter.h \

@@ -38,6 +38,7 @@ expected_reply(const struct stream *s, const struct request *r)
         return REPLY_SMALL + stream_max_message_bytes(s);
     case ADMIN_GETSTATS:
     case ADMIN_GETUSAGE:
+    case ADMIN_REMOTE:
         return REPLY_DAY;
     case ADMIN_GETLIVESTATS:
     case ADMIN_ADDMSG:
@@ -89,6 +90,8 @@ on_request(struct stream *s, const struct ws_event *e)
     /* Nothing behind it can count: its reply closes the connection. */
     if (r->ends || (r->parcel.kind == PARCEL_LOGOUT && r->code == 0))
         s->has_said_all = true;
+    /* The broker keeps replies in order, and this one is not the broker's. */
+    s->is_busy = request_is_remote(r);
     stream_ask(s, r, e->payload.size, expected_reply(s, r));
 }
 

@@ -74,6 +74,8 @@ reply(struct stream *s, const struct request *r)
     end_frame(s, begin);
     if (ws->phase == WEBSOCKET_LOGIN_WAIT && r->reply.code == 0)
         open_door(s);
+    if (request_is_remote(r))
+        s->is_busy = false;
     after_reply(s, r);
     if (s->ending == ENDING_NONE && ws->closing_code != 0 &&
         s->unanswered_requests == 0)

@@ -57,6 +57,10 @@ reason_put(const struct request *request, struct bytes *out)
 {
     const struct reply *reply = &request->reply;
     size_t before = out->size;
+    if (request_is_remote(request) && request->admin->remote.text != NULL) {
+        bytes_put_slice(out, blob_slice(request->admin->remote.text));
+        return;
+    }
     switch (reply->code) {
     case FAILURE_NO_DATA:
         bytes_put_text(out, "Invalid date, don't have data before ");

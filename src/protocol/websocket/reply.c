@@ -265,6 +265,18 @@ put_story(const struct message_story *story, struct bytes *out)
     bytes_put_u8(out, '"');
 }
 
+static void
+put_result(const struct admin_remote *remote, struct bytes *out)
+{
+    bytes_put_text(out, SUCCESS ",\"result\":");
+    bytes_put_slice(out, blob_slice(remote->result));
+    if (remote->text == NULL)
+        return;
+    bytes_put_text(out, ",\"text\":\"");
+    json_escape(out, blob_slice(remote->text));
+    bytes_put_u8(out, '"');
+}
+
 void
 reply_format(const struct request *request,
              const struct reply_names *names,
@@ -316,6 +328,9 @@ reply_format(const struct request *request,
         break;
     case REPLY_BULK:
         put_bulk(reply, out);
+        break;
+    case REPLY_RESULT:
+        put_result(&request->admin->remote, out);
         break;
     case REPLY_STORY:
         put_story(reply->story, out);

@@ -175,27 +175,43 @@ static const struct command {
     [ADMIN_REDRIVE] = {"redrive", request_read_redrive},
     [ADMIN_PURGE] = {"purge", request_read_purge},
     [ADMIN_HISTORY] = {"history", read_message},
+    [ADMIN_REMOTE] = {NULL, read_nothing},
 };
 
 #define COMMAND_COUNT    (sizeof(commands) / sizeof(commands[0]))
-#define COMMAND_NAME_MAX 16
+#define COMMAND_NAME_MAX 32
 
 /* COMMAND_COUNT when there is no such command. */
 static size_t
 find_command(struct request_parser *p)
 {
     struct slice name;
-    size_t i = COMMAND_COUNT;
-    if (field_text(p, json_find(&p->object, "cmd"), COMMAND_NAME_MAX, &name))
-        for (i = 0; i < COMMAND_COUNT; i++)
-            if (slice_equal(name, slice_from_text(commands[i].name)))
-                break;
-    return i;
+    if (!field_text(p, json_find(&p->object, "cmd"), COMMAND_NAME_MAX, &name))
+        return COMMAND_COUNT;
+    for (size_t i = 0; i < COMMAND_COUNT; i++)
+        if (i != ADMIN_REMOTE && slice_equal(name, slice_from_text(commands[i].name)))
+            return i;
+    bool has_two_words =
+        name.size > 2 && memchr(name.data + 1, ' ', name.size - 2) != NULL;
+    return has_two_words ? ADMIN_REMOTE : COMMAND_COUNT;
+}
+
+/* False: out of memory. */
+static bool
+keep_whole(struct request *r, struct slice payload)
+{
+    struct blob *copy = blob_try_new(payload.size);
+    if (copy != NULL)
+        memcpy(copy->data, payload.data, payload.size);
+    r->admin->remote.request = copy;
+    return copy != NULL;
 }
 
 /* p->object is empty for JSON that is no object. */
 static struct request *
-parse_command(struct request_parser *p, const struct speaker *speaker)
+parse_command(struct request_parser *p,
+              const struct speaker *speaker,
+              struct slice payload)
 {
     uint16_t code = 0;
     struct slice context = field_context(json_find(&p->object, "context"), &code);
@@ -208,7 +224,8 @@ parse_command(struct request_parser *p, const struct speaker *speaker)
     if (r == NULL)
         return NULL;
     r->admin->command = (enum admin_command)command;
-    if (!commands[command].read_cb(p, r, &code)) {
+    if (!commands[command].read_cb(p, r, &code) ||
+        (command == ADMIN_REMOTE && !keep_whole(r, payload))) {
         parcel_free(&r->parcel);
         return NULL;
     }
@@ -223,6 +240,6 @@ request_parse_admin(struct request_parser *p,
                     struct slice payload)
 {
     if (request_read_json(p, is_text, payload))
-        return parse_command(p, speaker);
+        return parse_command(p, speaker, payload);
     return request_refused(speaker->conn, slice_of(NULL, 0), FAILURE_JSON, true);
 }

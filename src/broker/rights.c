@@ -1,0 +1,106 @@
+/* Rights: a login that is no key's goes on to the queue's passwords, so a wrong secret is
+ * slowed and answered like a wrong password. */
+#include "broker/rights.h"
+
+#include "base/mem.h"
+#include "broker/access.h"
+#include "broker/inside.h"
+
+#include <string.h>
+
+/* Its time does not say where they differ. */
+static bool
+is_same_secret(struct slice a, struct slice b)
+{
+    volatile uint8_t difference = a.size != b.size || a.size == 0;
+    for (size_t i = 0; i < a.size && i < b.size; i++)
+        difference |= a.data[i] ^ b.data[i];
+    return difference == 0;
+}
+
+/* NULL: there is no key of that id and secret. */
+static const struct record_access *
+find_key(const struct broker *b, const struct login_fields *login)
+{
+    const struct kept_access *kept =
+        access_find(b->state, slice_of(login->username, login->username_size));
+    struct slice secret = slice_of(login->password, login->password_size);
+    if (kept == NULL)
+        return NULL;
+    const struct record_access *key = &kept->fields;
+    bool is_good =
+        is_same_secret(key->secrets[0], secret) ||
+        (key->until_ms > b->clock.time_ms && is_same_secret(key->secrets[1], secret));
+    return is_good ? key : NULL;
+}
+
+bool
+rights_take_key(const struct broker *b,
+                struct client *c,
+                const struct login_fields *login)
+{
+    if (login->role != ROLE_ADMIN || find_key(b, login) == NULL)
+        return false;
+    c->key_login = mem_alloc(sizeof *login);
+    *c->key_login = *login;
+    return true;
+}
+
+void
+rights_of(const struct broker *b, const struct client *c, struct access_key *ret_key)
+{
+    *ret_key = (struct access_key){.rule_count = 0};
+    if (c->key_login == NULL) {
+        struct access_rule *rule = &ret_key->rules[ret_key->rule_count++];
+        rule->rights = ACCESS_PUBLISH | ACCESS_INSPECT | ACCESS_MANAGE;
+        rule->pattern_size = (uint8_t)strlen(c->part->queue->name);
+        memcpy(rule->pattern, c->part->queue->name, rule->pattern_size);
+        return;
+    }
+    const struct record_access *key = find_key(b, c->key_login);
+    if (key != NULL)
+        access_fill_key(ret_key,
+                        &(struct record_access){.id = key->id, .rules = key->rules});
+}
+
+/* One of them is enough. */
+static uint8_t
+needed_for(enum admin_command command)
+{
+    switch (command) {
+    case ADMIN_GETLIVESTATS:
+    case ADMIN_GETSTATS:
+    case ADMIN_GETUSAGE:
+    case ADMIN_GETCFG:
+    case ADMIN_REMOTE: /* each asks for more */
+        return ACCESS_TO_SEE;
+    case ADMIN_GETMSGS:
+    case ADMIN_GETMSG:
+    case ADMIN_GETDLQMSGS:
+    case ADMIN_GETDLQMSG:
+    case ADMIN_HISTORY:
+        return ACCESS_INSPECT | ACCESS_MANAGE;
+    case ADMIN_ADDMSG:
+        return ACCESS_PUBLISH;
+    case ADMIN_SETCFG:
+        return ACCESS_TO_SET;
+    case ADMIN_DELMSG:
+    case ADMIN_MOVETODLQ:
+    case ADMIN_DELDLQMSG:
+    case ADMIN_REDRIVE:
+    case ADMIN_PURGE:
+        break;
+    }
+    return ACCESS_MANAGE;
+}
+
+bool
+rights_allow(const struct broker *b, const struct client *c, enum admin_command command)
+{
+    struct access_key key;
+    if (c->key_login == NULL)
+        return true;
+    rights_of(b, c, &key);
+    return (access_rights(&key, slice_from_text(c->part->queue->name)) &
+            needed_for(command)) != 0;
+}

@@ -1,0 +1,27 @@
+/* Rights of administrators. One who has logged in with an access key has the key's rights,
+ * for as long as that secret is good: it is looked at anew for each request. A queue's
+ * own login may publish, inspect and manage there, and nowhere else. */
+#ifndef HF_BROKER_RIGHTS_H
+#define HF_BROKER_RIGHTS_H
+
+#include "parcel/access.h"
+#include "parcel/parcel.h"
+
+struct broker;
+struct client;
+
+/* Whether a login is an administrator's with the id and a secret of an access key; the
+ * client then keeps both. */
+bool rights_take_key(const struct broker *b,
+                     struct client *c,
+                     const struct login_fields *login);
+/* What the client may do now, as a key without secrets. That of a queue's login has no
+ * id. */
+void
+rights_of(const struct broker *b, const struct client *c, struct access_key *ret_key);
+/* Whether it may give this command to its own queue. */
+bool rights_allow(const struct broker *b,
+                  const struct client *c,
+                  enum admin_command command);
+
+#endif

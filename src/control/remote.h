@@ -1,0 +1,26 @@
+/* Remote: the commands of holdfastctl for those who are not on a node. A request is the
+ * command line as a JSON object,
+ *
+ *   {"cmd":"subscription set","name":"cms","kinds":"a,b","settings":{"lease-secs":90}}
+ *
+ * and runs as the same struct command, with a caller. Only commands that ask for their
+ * caller's rights (COMMAND_BY_RIGHT) can be reached so. Core thread only. */
+#ifndef HF_CONTROL_REMOTE_H
+#define HF_CONTROL_REMOTE_H
+
+#include "control/control.h"
+
+/* Makes the words of a new command out of a request, which is UTF-8. False: the command
+ * has failed and is gone. */
+bool remote_read(struct command *command, struct slice request) MUST_USE;
+/* Of a command that is done: 0, or its failure. FAILURE_UNKNOWN: it may have happened. */
+unsigned remote_code(const struct command *command);
+
+typedef void remote_send_cb(struct node *n, struct parcel *parcel);
+
+/* Takes a parcel that leaves the broker, if it is an administrator's command that is still
+ * to be run. send_cb takes what its client gets, at once or later. */
+bool
+remote_take(struct node *n, struct parcel *parcel, remote_send_cb *send_cb) MUST_USE;
+
+#endif

@@ -1,0 +1,155 @@
+// The commands of topics and subscriptions, over the control socket and over wss, and who may give them.
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import { holdfastctl, numbered, Topics } from "./subscriptions.mjs";
+
+const DENIED = 660;
+let t;
+
+async function key(name, rules) {
+  return { username: name, password: (await t.json(`key create ${name} --allow`, rules)).secret };
+}
+
+/** rows: [code, request]; 0 is success. */
+async function expect(client, rows) {
+  for (const [code, request] of rows) {
+    const reply = await client.ask(request);
+    assert.equal(reply.code ?? 0, code, JSON.stringify([request, reply]));
+  }
+}
+
+before(async () => {
+  t = await Topics.up(1);
+  await t.json("topic create news archive-days=30");
+  await t.json("subscription create cms --topic news --kinds article,video --prefix news/ max-replays-per-day=9");
+  await t.json("subscription create app --topic news");
+}, { timeout: 120000 });
+after(() => t?.cluster.down());
+
+test("each kind is listed as what it is, with the settings that it has", async () => {
+  await t.publish("news", numbered(2));
+  const { queues } = await t.json("queue list");
+  const has = (q) => ["archive-days", "max-replays-per-day", "lease-secs", "dead-letters-to"].filter((s) => s in q.settings).join(" ");
+  assert.deepEqual(queues.slice(0, 4).map((q) => [q.queue, q.kind, has(q)]), [
+    ["demo", "queue", "lease-secs dead-letters-to"],
+    ["news", "topic", "archive-days"],
+    ["cms.dlq", "dlq", "lease-secs"],
+    ["cms", "subscription", "max-replays-per-day lease-secs"],
+  ]);
+  assert.match((await t.ctl("topic list")).out, /^news +2 +2 +2 /m);
+  assert.match((await t.ctl("topic show news")).out, /archive: 2 messages[^]*archive-days +30/);
+  assert.match((await t.ctl("subscription list --topic news")).out, /^cms +news +live +0 .*\napp +news +live +2 /m);
+  assert.match((await t.ctl("subscription show cms")).out, /kinds article,video, prefix news\/\nlive: lag 0, missed 0[^]*max-deliveries +5/);
+});
+
+test("what cannot be done is said, and changes nothing", async () => {
+  const all = async () => [(await t.json("queue list")).queues.map((q) => q.settings), await t.json("subscription list")];
+  const was = await all();
+  for (const row of [
+    [5, /there is a subscription 'cms' already/, "topic create cms"],
+    [2, /lease-secs is no setting of a topic/, "topic create t lease-secs=5"],
+    [2, /archive-days is no setting of a queue/, "queue set demo archive-days=5"],
+    [2, /dead-letters-to is no setting of a subscription/, "queue set cms dead-letters-to=demo"],
+    [7, /is a topic/, "queue set demo dead-letters-to=news"],
+    [2, /name it with --topic/, "subscription create s"],
+    [4, /no topic 'demo': that is a queue/, "subscription create s --topic demo"],
+    [2, /1 to 116 of/, `subscription create ${"s".repeat(117)} --topic news`],
+    [2, /a kind has 1 to 64/, "subscription set cms lease-secs=7 --kinds a,,b"],
+    [7, /key-mode changes only/, "subscription set app key-mode=none --kinds a"],
+    [4, /no subscription 'news'/, "subscription delete news --yes"],
+    [7, /still has subscriptions \(2\)/, "queue delete news --yes"],
+    [7, /is deleted with it/, "queue delete cms.dlq --yes"],
+    [2, /needs --from/, "replay start --subscription cms"],
+    [2, /is no time.* with its zone/, "replay start --subscription cms --from 2026-11-09T10:00"],
+  ]) await t.refused(...row);
+  assert.deepEqual(await all(), was);
+});
+
+test("over wss the commands are the same, and are answered in order", async () => {
+  const c = await t.client("news", "admin", await key("maker", "news*:admin"));
+  const requests = [
+    { cmd: "getcfg" },
+    { cmd: "topic create", name: "news2" },
+    { cmd: "getlivestats" },
+    { cmd: "subscription create", settings: { "lease-secs": 9, "key-mode": "fair" }, topic: "news2", kinds: "a", name: "news2-a" },
+    { cmd: "subscription show", name: "news2-a" },
+  ];
+  requests.forEach((request, context) => c.send({ ...request, context }));
+  const replies = [];
+  while (replies.length < requests.length) replies.push(await c.reply());
+  assert.deepEqual(replies.map((r) => [r.context, r.status]), requests.map((_, i) => [i, "Success."]));
+  assert.deepEqual(replies[4].result, await t.json("subscription show news2-a"));
+  assert.deepEqual([replies[4].result.kinds, replies[4].result.settings["key-mode"]], ["a", "fair"]);
+  assert.equal((await t.client("news2", "publisher", replies[1].result.logins.publisher)).loginReply.status, "Success.");
+  await expect(c, [
+    [DENIED, { cmd: "topic create", name: "other" }],
+    [639, { cmd: "topic delete", name: "news2" }],
+    [0, { cmd: "subscription delete", name: "news2-a" }],
+    [0, { cmd: "topic delete", name: "news2" }],
+    [630, { cmd: "topic show", name: "news2" }],
+  ]);
+});
+
+test("bad requests are refused, and the operator's commands are out of reach", async () => {
+  const c = await t.client("cms", "admin", await key("root", "*:admin,manage"));
+  const many = Object.fromEntries(Array.from({ length: 64 }, (_, i) => [`s${i}`, 1]));
+  await expect(c, [
+    ...["key create", "queue delete", "cluster step-down", "admin ask", "topic  list", "topic list\0"].map((cmd) => [400, { cmd, name: "demo" }]),
+    ...[{ dryrun: true }, { "dry-run": "yes" }, { to: true }, { to: null }, { rate: -1 }, { key: "" }, { key: "a\0b" }, { key: "\ud800" }, { "\ud800": 1 },
+      { kinds: "a" }, { name: "app" }, { name: "--dry-run" }, { from: "é".repeat(999) }, { from: ["now"] }]
+      .map((wrong) => [661, { cmd: "replay start", from: "1h ago", ...wrong }]),
+    ...[{}, [], many, { "lease-secs": {} }, { "lease-secs": 1e30 }].map((settings) => [661, { cmd: "subscription set", name: "cms", settings }]),
+    [631, { cmd: "subscription show", name: "é".repeat(999) }],
+    [101, { cmd: "topic list", context: {} }],
+  ]);
+  assert.deepEqual((await t.json("run list")).runs, []);
+});
+
+test("an access key logs in as an administrator with its own rights, until it ends", async () => {
+  const reader = await key("reader", "app:inspect");
+  const code = async (...args) => (await t.client(...args)).loginReply.code;
+  assert.deepEqual([await code("cms", "admin", reader), await code("app", "publisher", reader), await code("app", "admin", { ...reader, password: reader.password.slice(0, -1) })],
+    [DENIED, 107, 107]);
+  const c = await t.client("app", "admin", reader);
+  await expect(c, [
+    [0, { cmd: "getmsgs", after: "", count: 1 }],
+    [DENIED, { cmd: "purge", place: "all", count: 1 }],
+    [DENIED, { cmd: "addmsg", body: "x" }],
+    [DENIED, { cmd: "setcfg", "max-ws-msg-len": 2048 }],
+    [DENIED, { cmd: "subscription set", name: "app", settings: { "lease-secs": 1 } }],
+  ]);
+  await t.json("key rotate reader --keep 600 --yes");
+  await expect(c, [[0, { cmd: "getcfg" }]]);
+  await t.json("key delete reader --yes");
+  await key("reader", "*:manage");
+  await expect(c, [[DENIED, { cmd: "getcfg" }], [DENIED, { cmd: "topic list" }]]);
+});
+
+test("L4 who has a subscription alone cannot undo what its topic's owner has decided, and sees no other", async () => {
+  for (const login of [{}, await key("vendor", "cms:manage")]) {
+    const c = await t.client("cms", "admin", login);
+    await expect(c, [
+      [0, { cmd: "subscription set", name: "cms", settings: { "lease-secs": 90 } }],
+      ...[{ kinds: "" }, { prefix: "", settings: { "lease-secs": 1 } }, { settings: { "lease-secs": 1, "max-replays-per-day": 0 } },
+        { settings: { "max-redrives-per-day": 0 } }, { settings: { "max-messages": 999999 } }].map((more) => [DENIED, { cmd: "subscription set", name: "cms", ...more }]),
+      ...["pause", "resume", "delete"].map((verb) => [DENIED, { cmd: `subscription ${verb}`, name: "cms" }]),
+      ...["app", "absent"].map((name) => [DENIED, { cmd: "subscription show", name }]),
+      [DENIED, { cmd: "replay start", subscription: "app", from: "1h ago" }],
+      [DENIED, { cmd: "topic set", name: "news", settings: { "archive-days": 1 } }],
+    ]);
+    assert.deepEqual((await c.ask({ cmd: "subscription list" })).result.subscriptions.map((s) => s.subscription), ["cms"]);
+    assert.deepEqual((await c.ask({ cmd: "topic list" })).result.topics, []);
+  }
+  const c = await t.client("cms", "admin", await key("vendor-admin", "cms*:admin,manage"));
+  await expect(c, [[DENIED, { cmd: "subscription create", name: "cms2", topic: "news" }]]);
+  const { kinds, prefix, settings } = await t.show("cms");
+  assert.deepEqual([kinds, prefix, settings["lease-secs"], settings["max-replays-per-day"]], ["article,video", "news/", 90, 9]);
+});
+
+test("holdfastctl says the same as a client and on a node", async () => {
+  const { username, password } = t.made.news.logins.admin;
+  const remote = (line) => holdfastctl([...line.split(" "), "--url", t.url("news"), "--ca", t.cluster.info.ca], { HOLDFAST_USERNAME: username, HOLDFAST_PASSWORD: password });
+  for (const line of ["subscription list", "subscription show app", "topic set news archive-days=30 --json", "topic set news archive-days=0", "subscription set cms --kinds , --json"])
+    assert.deepEqual(await remote(line), await t.ctl(line));
+  assert.equal((await remote("topic delete news --yes")).code, 8);
+});
