@@ -72,7 +72,7 @@ fix_image(struct bytes *image, bool with_bodies, bool with_trailer)
         counts.queues += type == IMAGE_QUEUE;
         counts.sessions += type == IMAGE_SESSION;
         counts.blocks += type == IMAGE_HISTORY;
-        counts.messages += type == IMAGE_MESSAGE;
+        counts.messages += type == IMAGE_MESSAGE || type == IMAGE_COPY;
         if (with_bodies && type == IMAGE_MESSAGE && size >= IMAGE_MESSAGE_HEAD_BYTES)
             fix_message(image->data + fields, size);
         at = fields + size;
@@ -156,7 +156,7 @@ check_life(struct state *s)
     record.type = RECORD_QUEUE_DELETE;
     while (!list_is_empty(&s->queues)) {
         record.queue =
-            CONTAINER_OF(list_first(&s->queues), struct queue, in_state)->number;
+            CONTAINER_OF(s->queues.head.prev, struct queue, in_state)->number;
         state_apply_record(s, &record, s->stamp_ms);
     }
     require_good(s);

@@ -89,6 +89,15 @@ enum broken {
     BROKEN_TAKE,    /* what is taken leaves before the commit */
     BROKEN_TTL,     /* a time to live counts double */
     BROKEN_REASON,  /* only the leader keeps a reason */
+
+    BROKEN_FILTER, /* these are of topics: tests/sim/mutant.c says what they do */
+    BROKEN_RESTAMP,
+    BROKEN_REWIND,
+    BROKEN_SHORT,
+    BROKEN_OVERTAKE,
+    BROKEN_STORY,
+    BROKEN_DROPPED,
+    BROKEN_CATALOGUE,
 };
 
 void mutant_choose(enum broken what);

@@ -398,6 +398,8 @@ checker_emitted(struct checker *k,
                 const struct sim_conn *conn,
                 const struct parcel *parcel)
 {
+    if (s->clients[conn->client].kind == CLIENT_TOPIC)
+        return; /* judged when it arrives */
     if (s->clients[conn->client].kind == CLIENT_LINK) {
         links_told(s, conn, parcel);
     } else if (parcel->kind <= PARCEL_REFUSED) {

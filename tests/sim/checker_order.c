@@ -8,6 +8,7 @@
 #include "queue/leased.h"
 #include "queue/trail.h"
 #include "queue/waiting.h"
+#include "topics.h"
 
 /* With more messages than that it would take too long to look at all. */
 #define LOOK_MOST 500
@@ -127,6 +128,9 @@ __wrap_message_lease(struct state *s,
         check_order(m, now_ms);
     if (s->journal != NULL && mode == KEY_MODE_FAIR)
         check_fair(m, now_ms);
-    check_retention(m, now_ms);
+    if (m->queue->subscription == NULL)
+        check_retention(m, now_ms);
+    else if (s->journal != NULL)
+        topics_giving(world, m);
     __real_message_lease(s, m, lease, now_ms);
 }

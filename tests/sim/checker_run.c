@@ -8,6 +8,7 @@
  *  one-place  no message is in both queues (in neither: no-loss of checker_pull.c),
  *  run-ends   at the end no run is running, and none has left a message behind. */
 #include "client.h"
+#include "mutant.h"
 #include "queue/run.h"
 
 #include <string.h>
@@ -50,6 +51,12 @@ __wrap_message_redrive(struct state *s,
                        uint64_t order,
                        uint64_t now_ms)
 {
+    if (to->subscription != NULL) { /* checker_topics.c */
+        __real_message_redrive(s, m, to, order, now_ms);
+        if (mutant_breaks(BROKEN_DROPPED))
+            message_remove(s, m);
+        return;
+    }
     /* That of a follower may be higher, after a rollback. */
     uint64_t next_order = s->journal != NULL ? to->next_order : 0;
     if (s->journal != NULL)

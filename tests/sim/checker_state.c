@@ -4,6 +4,7 @@
 #include "checker.h"
 #include "client.h"
 #include "queue/level.h"
+#include "topics.h"
 
 #include <assert.h>
 #include <string.h>
@@ -129,6 +130,7 @@ checker_node(struct checker *k, struct sim *s, struct sim_node *n)
     if (!state_check(state, fault))
         sim_violation(s, "node %u: state_check: %s", n->id, fault);
     runs_look(s, state);
+    topics_look(s, state);
     const char *what = broker_check(replica_broker(n->replica));
     if (what != NULL)
         sim_violation(s, "node %u: broker_check: %s", n->id, what);
@@ -378,6 +380,7 @@ checker_finish(struct checker *k, struct sim *s)
         sim_violation(s, "the end: there is no queue");
     pull_finish(s, replica_state(leader->replica));
     links_finish(s, replica_state(leader->replica));
+    topics_finish(s, replica_state(leader->replica));
     check_tree(k, s, &q->messages);
     check_tree(k, s, &q->dead);
     for (uint64_t key = 1; key <= checker_count(k); key++)

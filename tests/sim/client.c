@@ -166,7 +166,8 @@ take_parcel(struct sim *s, struct sim_client *c, const struct parcel *parcel)
     case PARCEL_CLOSE: /* the hang-up follows */
         break;
     case PARCEL_CALL:
-        pull_got(s, c, (const struct call *)(const void *)parcel);
+        (c->kind == CLIENT_TOPIC ? topics_got : pull_got)(
+            s, c, (const struct call *)(const void *)parcel);
         break;
     case PARCEL_CLOSED:
     case PARCEL_PROGRESS:
@@ -192,6 +193,8 @@ wake(struct sim *s, struct sim_client *c)
         pull_wake(s, c);
     } else if (c->kind == CLIENT_LINK) {
         links_wake(s, c);
+    } else if (c->kind == CLIENT_TOPIC) {
+        topics_wake(s, c);
     } else {
         copy_wake(s, c);
     }
@@ -257,6 +260,12 @@ sim_clients_open(struct sim *s)
     for (int i = 0; s->is_newest && i < 3; i++) {
         s->clients[s->client_count].link.is_producer = i == 0;
         open_one(s, CLIENT_LINK);
+    }
+    if (s->is_newest && s->options.world / 4 % 2 == 0)
+        s->news = mem_calloc(1, sizeof *s->news);
+    for (enum news_role role = 0; s->news != NULL && role <= NEWS_PUBLISHER; role++) {
+        s->clients[s->client_count].topic.role = role;
+        open_one(s, CLIENT_TOPIC);
     }
     for (uint64_t i = 0; i < subscribers; i++)
         open_one(s, CLIENT_SUBSCRIBER);

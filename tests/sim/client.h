@@ -7,6 +7,7 @@
 #include "links.h"
 #include "pull.h"
 #include "sim.h"
+#include "topics.h"
 
 #define CLIENT_OPS 16 /* outstanding at most */
 
@@ -18,6 +19,7 @@ enum client_kind {
     CLIENT_COPY_SUBSCRIBER,
     CLIENT_PULL,
     CLIENT_LINK,
+    CLIENT_TOPIC,
 };
 
 enum op_kind {
@@ -80,6 +82,7 @@ struct sim_client {
     struct redrive redrive; /* administrator */
     struct pull_client pull;
     struct link_client link;
+    struct topic_client topic;
     uint64_t copy_number; /* copy publisher: published on this connection */
     uint64_t copies_conn; /* copy subscriber: copies is about this connection */
     struct copy_mark copies[SIM_CLIENTS_MAX]; /* by client: the last that was sent */

@@ -13,6 +13,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/checker_run.c \
 	tests/sim/checker_state.c \
 	tests/sim/checker_told.c \
+	tests/sim/checker_topics.c \
 	tests/sim/client.c tests/sim/client.h \
 	tests/sim/client_admin.c \
 	tests/sim/client_copy.c \
@@ -21,6 +22,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/client_pull.c \
 	tests/sim/client_redrive.c \
 	tests/sim/client_subscribe.c \
+	tests/sim/client_topics.c tests/sim/topics.h \
 	tests/sim/conn.c tests/sim/conn.h \
 	tests/sim/disk.c tests/sim/disk.h \
 	tests/sim/disk_look.c \
@@ -30,6 +32,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/mutant.c tests/sim/mutant.h \
 	tests/sim/mutant_links.c \
 	tests/sim/mutant_pull.c \
+	tests/sim/mutant_topics.c \
 	tests/sim/mutant_wrap.c \
 	tests/sim/nemesis.c \
 	tests/sim/node.c \
@@ -56,6 +59,8 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=message_to_dlq,--wrap=session_end,--wrap=image_loader_finish \
 	-Wl,--wrap=message_lease,--wrap=message_redrive,--wrap=queue_create,--wrap=dedup_find \
 	-Wl,--wrap=run_takes,--wrap=run_set,--wrap=runners_begin,--wrap=timer_set \
+	-Wl,--wrap=filter_passes,--wrap=queue_replay,--wrap=feeder_replay,--wrap=topic_undo \
+	-Wl,--wrap=subscription_takes,--wrap=subscription_defaults \
 	-Wl,--wrap=entry_add,--wrap=batch_add_session \
 	-Wl,--wrap=link_credit,--wrap=link_detach,--wrap=settle_message,--wrap=publish_handle,--wrap=trail_set_text \
 	-Wl,--wrap=message_assign,--wrap=message_move,--wrap=waiting_ready,--wrap=keys_ready

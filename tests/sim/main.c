@@ -211,6 +211,8 @@ print_counts(const struct sim_counts *c)
                  (unsigned long long)c->copies_delivered, (unsigned long long)c->calls,
                  (unsigned long long)c->leased, (unsigned long long)c->repeated,
                  (unsigned long long)c->moved, (unsigned long long)c->linked);
+    (void)printf("topics: %llu messages received, %llu of them replayed\n",
+                 (unsigned long long)c->of_topics, (unsigned long long)c->replayed);
     print_faults(c);
 }
 

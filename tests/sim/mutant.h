@@ -25,4 +25,7 @@ size_t mutant_count(void);
 const struct mutant *mutant_at(size_t i);
 const struct mutant *mutant_find(const char *name); /* or NULL */
 
+/* Declares both sides of a function that the linker wraps (files.mk). */
+#define WRAPPED(name) __typeof__(name) __real_##name, __wrap_##name
+
 #endif

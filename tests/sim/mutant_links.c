@@ -6,8 +6,6 @@
 #include "mutant.h"
 #include "queue/trail.h"
 
-#define WRAPPED(name) __typeof__(name) __real_##name, __wrap_##name
-
 WRAPPED(link_credit);
 WRAPPED(link_detach);
 WRAPPED(settle_message);

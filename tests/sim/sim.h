@@ -19,7 +19,7 @@
 #include "replica/replica.h"
 
 #define SIM_NODES_MAX   5
-#define SIM_CLIENTS_MAX 27
+#define SIM_CLIENTS_MAX 31
 #define SIM_ELECTION_MS 300
 #define SIM_SAVED_SECS  2 /* saved-session-timeout-secs */
 /* A slow link (link.c): so late is what nodes know of each other's time. */
@@ -112,7 +112,7 @@ struct sim_counts {
     uint64_t published[3], no_room;
     uint64_t settled, delivered, resumed, resumes_refused, reads, admin, redriven;
     uint64_t copies, copies_delivered;
-    uint64_t calls, leased, repeated, moved, linked;
+    uint64_t calls, leased, repeated, moved, linked, of_topics, replayed;
 };
 
 struct sim_archive;  /* archive.c */
@@ -206,6 +206,7 @@ struct sim {
     struct pulls *pulls;   /* checker_pull.c */
     struct linked *linked; /* links.h */
     uint64_t linked_count;
+    struct news *news; /* topics.h; NULL: this seed has no topics */
     struct oracle *oracle;
     struct sim_counts counts;
 };

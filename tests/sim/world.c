@@ -281,6 +281,7 @@ close_world(struct sim *s)
     oracle_free(s->oracle);
     pull_free(s);
     mem_free(s->linked);
+    mem_free(s->news);
     checker_free(s->checker);
     mem_free(s->reigns);
     mem_free(s->heap);

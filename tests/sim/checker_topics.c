@@ -1,0 +1,166 @@
+/* Checker: topics. The names are those of the rows that the end-to-end tests have too.
+ *
+ *  P3  a consumer gets only what its filter lets pass, and no replay of another;
+ *  P4  a message has the same id, sequence number and time wherever it is seen, and those of
+ *      one key come in order, the new ones and the replayed ones each;
+ *  P7  nothing is left out, and nothing comes again that was deleted;
+ *  R3  a message is in the subscription or among its dead letters, never in both or neither;
+ *  D4  no message is given while an earlier one of its key is there; in the end all flowed.
+ *
+ * Gaps are allowed only when a full disk has cost the archive something. */
+#include "topics.h"
+
+#include "queue/run.h"
+#include "queue/subscription.h"
+#include "queue/topic.h"
+
+#include <inttypes.h>
+
+static bool
+has_lost_archive(struct sim *s)
+{
+    for (uint32_t i = 1; i <= s->node_count; i++) {
+        const struct queue *q =
+            s->nodes[i].is_alive
+                ? news_queue(replica_state(s->nodes[i].replica), NEWS_PUBLISHER)
+                : NULL;
+        s->news->has_lost |= q != NULL && q->topic->since_ms != q->created_ms;
+    }
+    return s->news->has_lost && s->counts.faults[FAULT_FULL] > 0;
+}
+
+static bool
+is_wanted(const struct news *news,
+          enum news_role role,
+          bool is_replayed,
+          uint64_t number)
+{
+    uint64_t at_ms = news->messages[number].received_ms;
+    if (is_replayed &&
+        (role != NEWS_ODD || at_ms < news->from_ms || at_ms >= news->before_ms))
+        return false;
+    return role != NEWS_ODD || number % 2 == 1;
+}
+
+/* Of the key of that number, nothing before it has been left out. */
+static void
+check_no_gap(struct sim *s, enum news_role role, bool is_replayed, uint64_t number)
+{
+    uint64_t last = s->news->streams[role][is_replayed][number % NEWS_KEYS].last;
+    for (; number > last + NEWS_KEYS; number -= NEWS_KEYS)
+        if (is_wanted(s->news, role, is_replayed, number - NEWS_KEYS) &&
+            !has_lost_archive(s))
+            sim_violation(s, "P7: %s was not given %st%" PRIu64, news_name(role),
+                          is_replayed ? "the replayed " : "", number - NEWS_KEYS);
+}
+
+/* Gives its number. */
+static uint64_t
+check_same(struct sim *s, const struct call_message *m)
+{
+    uint64_t number = get_u64(m->body->data);
+    if (number > NEWS_MESSAGES || envelope_of(m->body, &m->fields).sequence != number)
+        sim_violation(s, "P4: t%" PRIu64 " has another sequence number", number);
+    if (s->news->messages[number].received_ms == 0) {
+        s->news->messages[number].received_ms = m->fields.received_ms;
+        s->news->messages[number].id = m->handle.id;
+    }
+    if (s->news->messages[number].received_ms != m->fields.received_ms ||
+        uuid_compare(&s->news->messages[number].id, &m->handle.id) != 0)
+        sim_violation(s, "P4: t%" PRIu64 " has another id or time", number);
+    return number;
+}
+
+struct news_stream *
+topics_seen(struct sim *s, enum news_role role, const struct call_message *m)
+{
+    uint64_t number = check_same(s, m);
+    bool is_replayed = m->fields.is_replayed;
+    const char *name = news_name(role);
+    struct news_stream *stream =
+        &s->news->streams[role][is_replayed][number % NEWS_KEYS];
+    sim_say(s, "%s has t%" PRIu64 "%s", name, number, is_replayed ? ", replayed" : "");
+    s->counts.of_topics++;
+    s->counts.replayed += is_replayed;
+    if (!is_wanted(s->news, role, is_replayed, number))
+        sim_violation(s, "P3: t%" PRIu64 " is not for %s", number, name);
+    if (number == stream->last && stream->is_deleted)
+        sim_violation(s, "P7: %s has deleted t%" PRIu64 " and gets it again", name,
+                      number);
+    if (number == stream->last)
+        return stream;
+    if (role != NEWS_LATE) { /* deaths and redrives change the order */
+        if (number < stream->last)
+            sim_violation(s, "P4: %s gets t%" PRIu64 " behind t%" PRIu64, name, number,
+                          stream->last);
+        if (stream->last != 0 && !stream->may_be_deleted)
+            sim_violation(s, "D4: %s gets t%" PRIu64 " and has not finished t%" PRIu64,
+                          name, number, stream->last);
+        check_no_gap(s, role, is_replayed, number);
+    }
+    *stream = (struct news_stream){.last = number};
+    return stream;
+}
+
+void
+topics_giving(struct sim *s, const struct message *m)
+{
+    for (struct tree_node *n = tree_first(&m->queue->messages); n != NULL;
+         n = tree_next(n)) {
+        const struct message *other = CONTAINER_OF(n, struct message, in_ids);
+        if (other->order < m->order && slice_equal(message_key(other), message_key(m)))
+            sim_violation(s, "D4: t%" PRIu64 " overtakes t%" PRIu64,
+                          get_u64(m->body->data), get_u64(other->body->data));
+    }
+}
+
+static void
+count_places(const struct queue *q, uint8_t *places)
+{
+    for (struct tree_node *n = tree_first(&q->messages); n != NULL; n = tree_next(n))
+        places[get_u64(CONTAINER_OF(n, struct message, in_ids)->body->data) %
+               (NEWS_MESSAGES + 1)]++;
+}
+
+void
+topics_look(struct sim *s, const struct state *state)
+{
+    uint8_t places[NEWS_MESSAGES + 1] = {0};
+    const struct queue *q = news_queue(state, NEWS_LATE);
+    if (q == NULL)
+        return;
+    count_places(q, places);
+    count_places(queue_dead_target(state, q), places);
+    bool has_lost = has_lost_archive(s);
+    uint64_t end =
+        q->subscription->topic->topic->end.sequence - subscription_lag(q->subscription);
+    for (uint64_t number = 1; number < end && number <= NEWS_MESSAGES; number++)
+        if (places[number] > 1 ||
+            (places[number] == 0 && !s->news->messages[number].may_be_deleted &&
+             !has_lost))
+            sim_violation(s, "R3: t%" PRIu64 " is in %u places", number,
+                          places[number]);
+}
+
+void
+topics_finish(struct sim *s, const struct state *state)
+{
+    for (enum news_role role = 0; role < NEWS_SUBSCRIPTIONS; role++) {
+        const struct queue *q = news_queue(state, role);
+        if (q == NULL)
+            continue;
+        const struct queue_run *run = run_by_age(q, 0);
+        if (q->counts.messages > 0 || q->subscription->fields.is_behind)
+            sim_violation(
+                s,
+                "D4: in the end %s has %" PRIu64 " messages, and is %" PRIu64 " behind",
+                q->name, q->counts.messages, subscription_lag(q->subscription));
+        if (run != NULL && run->state != RUN_FINISHED &&
+            (run->state == RUN_RUNNING || !has_lost_archive(s)))
+            sim_violation(s, "P7: the run of %s has not finished", q->name);
+        for (uint64_t i = 1; role != NEWS_LATE && i <= NEWS_KEYS; i++) {
+            check_no_gap(s, role, false, s->news->confirmed + i);
+            check_no_gap(s, role, run != NULL, s->news->confirmed + i);
+        }
+    }
+}
