@@ -48,8 +48,12 @@ room_of(const struct broker *b, const struct queue *q, unsigned quarters)
 {
     uint64_t kept = broker_kept_bytes(b);
     uint64_t most_bytes = q->settings[SETTING_MAX_MESSAGES_MEMORY];
-    if (kept > b->messages_most / 2)
-        most_bytes = least(most_bytes, CROWDED_BYTES);
+    if (kept > b->messages_most / 2) {
+        /* Dead letters always find room: a broken handler would fill the node by them. */
+        const struct queue *dlq = queue_dead_target(b->state, q);
+        bool is_dying = dlq != NULL && dlq->counts.memory_bytes > CROWDED_BYTES;
+        most_bytes = is_dying ? 0 : least(most_bytes, CROWDED_BYTES);
+    }
     return (struct room){
         left_of((q->settings[SETTING_MAX_MESSAGES] * quarters + 3) / 4,
                 q->counts.messages),

@@ -1,5 +1,5 @@
 /* Tests of the replays, redrives and dead letters of subscriptions. */
-#include "broker/feeder.h"
+#include "broker/inside.h"
 #include "tests/unit/broker/news.h"
 #include "tests/unit/broker/suites.h"
 
@@ -226,6 +226,18 @@ START_TEST(D7_a_dead_letter_is_kept_from_its_death)
 }
 END_TEST
 
+START_TEST(a_broken_handler_does_not_fill_the_node_with_dead_letters)
+{
+    n.w.b->messages_most = 4 << 20;
+    for (int i = 0; i < 12; i++) {
+        ck_assert_uint_eq(news_publish(&n, "", "", 600000), 0);
+        fail_on((int)world_queue(&n.w)->counts.messages);
+    }
+    ck_assert_uint_eq(news_start(&n, REDRIVE), 0);
+    ck_assert_str_eq(news_consume(&n), "1 2 3 4 5 6 7 8 9 10 11 12");
+}
+END_TEST
+
 START_TEST(R3_a_redrive_of_some_happens_whole_or_not_at_all)
 {
     const struct run_spec some = {.kind = RUN_REDRIVE, .most = 2};
@@ -273,6 +285,7 @@ suite_replay(void)
     tcase_add_test(tc, S1_a_replay_fails_when_the_archive_cannot_be_read_or_is_dropped);
     tcase_add_test(tc, L2_the_runs_of_a_day_are_counted_whoever_leads);
     tcase_add_test(tc, D7_a_dead_letter_is_kept_from_its_death);
+    tcase_add_test(tc, a_broken_handler_does_not_fill_the_node_with_dead_letters);
     tcase_add_test(tc, R3_a_redrive_of_some_happens_whole_or_not_at_all);
     tcase_add_test(tc, a_dead_letter_and_its_replayed_copy_become_one_where_they_meet);
     suite_add_tcase(suite, tc);
