@@ -5,9 +5,11 @@
 #include "base/mem.h"
 #include "broker/admin_bulk.h"
 #include "broker/admin_read.h"
+#include "broker/audit.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
 #include "broker/effects.h"
+#include "broker/events.h"
 #include "broker/inside.h"
 #include "broker/lease.h"
 #include "broker/publish.h"
@@ -180,6 +182,7 @@ admin_settings_changed(struct broker *b, struct part *part)
 {
     part->trimmed_day[0] = part->trimmed_day[1] = 0;
     stats_schedule(b, part);
+    notices_schedule(b, part);
     sessions_schedule(b, part);
 }
 
@@ -196,6 +199,7 @@ set_config(struct broker *b, struct client *c, struct request *r)
     record.queue = c->part->queue->number;
     record.settings = r->admin->settings;
     uint64_t stamp_ms = batch_begin(b, true);
+    audit_record(b, &record);
     state_apply_record(b->state, &record, stamp_ms);
     batch_add(b, c->part, &record);
     batch_set_config(b);
@@ -244,7 +248,7 @@ admin_push(struct broker *b, struct client *c)
 
 /* Commands that read: the reply is filled in or the code is given. */
 static unsigned
-read_command(const struct broker *b, struct client *c, struct request *r)
+read_command(struct broker *b, struct client *c, struct request *r)
 {
     const struct part *part = c->part;
     enum admin_command command = r->admin->command;
@@ -263,6 +267,8 @@ read_command(const struct broker *b, struct client *c, struct request *r)
     }
     if (r->code != 0)
         return r->code;
+    if (command == ADMIN_AUDIT || command == ADMIN_NOTICES)
+        return events_answer(b, c, r);
     return command == ADMIN_GETCFG ? admin_read_config(part, r)
                                    : admin_read_list(part, b->clock.time_ms, r);
 }
@@ -278,6 +284,7 @@ pass_to_node(struct broker *b, struct client *c, struct request *r)
     }
     remote->caller = mem_alloc(sizeof *remote->caller);
     rights_of(b, c, remote->caller);
+    remote->actor = b->actor;
     memcpy(remote->queue, c->part->queue->name, sizeof remote->queue);
     reply_ok(b, c, r, REPLY_STATUS, batch_barrier(b));
 }
@@ -311,6 +318,8 @@ admin_handle(struct broker *b, struct client *c, struct request *r)
     case ADMIN_PURGE:
         admin_bulk(b, c, r);
         return;
+    case ADMIN_AUDIT:
+    case ADMIN_NOTICES:
     case ADMIN_HISTORY:
     case ADMIN_GETSTATS:
     case ADMIN_GETUSAGE:

@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "broker/admin.h"
+#include "broker/audit.h"
 #include "broker/call.h"
 #include "broker/client.h"
 #include "broker/delay.h"
@@ -19,6 +20,7 @@
 #include "broker/login.h"
 #include "broker/part.h"
 #include "broker/publish.h"
+#include "broker/rights.h"
 #include "broker/runner.h"
 #include "broker/session.h"
 #include "broker/settle.h"
@@ -47,6 +49,7 @@ broker_new(struct state *state, const struct broker_options *options)
     map_init(&b->clients);
     map_init(&b->polls);
     list_init(&b->verify);
+    list_init(&b->listeners);
     list_init(&b->dirty);
     heap_init(&b->timers);
     return b;
@@ -171,6 +174,9 @@ fire(struct broker *b, struct timer *timer)
     case TIMER_USAGE:
         usage_row(b, timer->owner);
         break;
+    case TIMER_NOTICE:
+        notices_tell(b, timer->owner);
+        break;
     case TIMER_LEASES:
         leases_expire(b, timer->owner);
         dispatch(b, timer->owner);
@@ -212,9 +218,10 @@ broker_tick(struct broker *b, uint64_t now_ms, uint64_t wall_ms)
     if (!b->is_leading)
         return;
     clock_tick(&b->clock, now_ms, wall_ms);
+    broker_set_actor(b, NULL);
     note_behind(b);
     b->assigns_left = TURN_ASSIGNS;
-    b->rows = b->expired = 0;
+    b->rows = b->notices = b->expired = 0;
     b->released = 0;
     b->leases_ended = 0;
     dispatch_dirty(b);
@@ -362,7 +369,9 @@ handle_request(struct broker *b, struct client *c, struct request *r)
         logout_handle(b, c, r);
         return;
     case PARCEL_ADMIN:
+        rights_actor(c, &b->actor);
         admin_handle(b, c, r);
+        broker_set_actor(b, NULL);
         return;
     case PARCEL_LOGIN:
     case PARCEL_REFUSED:
@@ -407,7 +416,10 @@ broker_handle(struct broker *b, struct parcel *parcel)
         return;
     }
     if (parcel->kind == PARCEL_CALL) {
-        call_handle(b, (struct call *)(void *)parcel);
+        struct call *call = (struct call *)(void *)parcel;
+        broker_set_actor(b, &call->actor);
+        call_handle(b, call);
+        broker_set_actor(b, NULL);
         return;
     }
     struct client *c = client_find(b, parcel->conn);

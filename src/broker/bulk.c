@@ -7,6 +7,7 @@
 #include "broker/operate.h"
 
 #include "broker/admin.h"
+#include "broker/audit.h"
 #include "broker/broker.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
@@ -124,14 +125,14 @@ move_all(struct broker *b,
 }
 
 static void
-decide(struct broker *b, struct part *part, struct found *found)
+decide(struct broker *b, struct part *part, struct found *found, bool is_audited)
 {
     struct record record;
     record.type = found->fields.is_redrive ? RECORD_REDRIVE_SOME : RECORD_PURGE;
     record.queue = part->queue->number;
     uint64_t stamp_ms = b->clock.time_ms;
-    if (found->fields.count > 0)
-        stamp_ms = batch_begin_now(b, found->is_sync);
+    if (found->fields.count > 0 || is_audited)
+        stamp_ms = batch_begin_now(b, found->is_sync || is_audited);
     if (found->fields.is_redrive)
         found->fields.order = part->queue->next_order;
     record.sweep = found->fields;
@@ -157,7 +158,10 @@ bulk_run(struct broker *b,
         return ST_FULL;
     look(part->queue, bulk, &found, &result);
     if (!is_dry && result.count > 0) {
-        decide(b, part, &found);
+        bool is_audited = audit_is_on(b) && !bulk->is_expiry;
+        decide(b, part, &found, is_audited);
+        if (is_audited)
+            audit_sweep(b, part->queue, &found.fields, result.count);
         if (bulk->is_redrive)
             totals->redriven += result.count;
         else

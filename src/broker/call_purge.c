@@ -3,6 +3,7 @@
 #include "broker/call.h"
 
 #include "base/mem.h"
+#include "broker/audit.h"
 #include "broker/expiry.h"
 #include "broker/inside.h"
 #include "broker/operate.h"
@@ -62,7 +63,9 @@ purge_step(struct broker *b, struct part *part)
         .last = purge->last,
     };
     struct bulk_result result;
+    broker_set_actor(b, &purge->call->actor);
     enum status status = bulk_run(b, part, &bulk, false, &result);
+    broker_set_actor(b, NULL);
     assert(status == ST_OK); /* the level was asked for, and a purge needs no room */
     (void)status;
     purge->has_seen = true;

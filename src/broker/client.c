@@ -93,6 +93,8 @@ client_free(struct broker *b, struct client *c)
         list_remove(&c->in_copy);
     if (list_is_linked(&c->in_verify))
         list_remove(&c->in_verify);
+    if (list_is_linked(&c->in_listeners))
+        list_remove(&c->in_listeners);
     list_remove(&c->in_part);
     map_remove(&b->clients, &c->in_clients);
     if (b->last_client == c)

@@ -82,9 +82,10 @@ expiry_hurry(struct broker *b, struct part *part)
 
 /* True: that was all. */
 static bool
-expire(struct broker *b, struct part *part, const struct bulk *bulk)
+expire(struct broker *b, struct part *part, struct bulk *bulk)
 {
     struct bulk_result result;
+    bulk->is_expiry = true;
     enum status status = bulk_run(b, part, bulk, false, &result);
     assert(status == ST_OK); /* the setting needs a higher level than a purge */
     (void)status;

@@ -3,6 +3,7 @@
 #include "broker/fanout.h"
 
 #include "broker/archive.h"
+#include "broker/audit.h"
 #include "broker/feeder.h"
 #include "broker/inside.h"
 #include "queue/subscription.h"
@@ -163,12 +164,19 @@ broker_shed_archives(struct broker *b, uint64_t size_bytes)
 {
     uint64_t shed_bytes = 0;
     assert(b->is_leading);
+    if (size_bytes == 0 || find_oldest(b->state) == NULL)
+        return 0;
+    batch_pin(b);
     for (int i = 0; i < TURN_SHED && shed_bytes < size_bytes; i++) {
         struct queue *q = find_oldest(b->state);
         if (q == NULL)
             break;
-        shed_bytes += q->topic->segments[q->topic->first].size_bytes;
+        uint32_t segment_bytes = q->topic->segments[q->topic->first].size_bytes;
+        shed_bytes += segment_bytes;
+        part_of(q)->shed_bytes += segment_bytes;
         drop_segments(b, q, 1);
     }
+    audit_shed(b);
+    batch_unpin(b);
     return shed_bytes;
 }

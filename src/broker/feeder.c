@@ -7,6 +7,7 @@
  * takes both stands at the very end, and the subscription is live from the next record on. */
 #include "broker/feeder.h"
 
+#include "broker/audit.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
 #include "broker/inside.h"
@@ -89,6 +90,7 @@ subscription_decide(struct broker *b,
     batch_begin(b, is_sync);
     subscription_set(b->state, part->queue, fields);
     batch_add(b, part, &record);
+    notices_schedule(b, part);
     part->feeder.going_ms = b->clock.time_ms;
     timer_set(b, &part->timers[TIMER_CATCH_UP], 0);
 }

@@ -6,6 +6,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/admin_bulk.c src/broker/admin_bulk.h \
 	src/broker/admin_read.c src/broker/admin_read.h \
 	src/broker/archive.h \
+	src/broker/audit.c src/broker/audit.h \
 	src/broker/batch.c src/broker/batch.h \
 	src/broker/broker.c src/broker/broker.h \
 	src/broker/bulk.c \
@@ -24,6 +25,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/delay.c src/broker/delay.h \
 	src/broker/dispatch.c src/broker/dispatch.h \
 	src/broker/effects.c src/broker/effects.h \
+	src/broker/events.c src/broker/events.h \
 	src/broker/expiry.c src/broker/expiry.h \
 	src/broker/fanout.c src/broker/fanout.h \
 	src/broker/feeder.c src/broker/feeder.h \

@@ -24,6 +24,7 @@
 #include "broker/batch.h"
 #include "broker/broker.h"
 #include "broker/clock.h"
+#include "broker/events.h"
 #include "broker/feeder.h"
 #include "broker/timer.h"
 #include "queue/dedup.h"
@@ -38,6 +39,7 @@
 #define TURN_EXPIRED     2048 /* messages that expire one by one */
 #define TURN_LEASES      1024 /* leases that end, in all queues */
 #define TURN_SHED        256  /* segments of archives */
+#define TURN_NOTICES     64   /* queues that tell of dead letters or missed messages */
 #define TURN_ROWS        256  /* of statistics */
 
 #define DAY_MS UINT64_C(86400000)
@@ -73,6 +75,7 @@ struct part {
     uint64_t net_sent; /* since the last usage row */
     uint64_t net_received;
     uint64_t written;
+    uint64_t shed_bytes;     /* of its archive, until audit_shed() */
     uint64_t trimmed_day[2]; /* stats, usage: the day of the last trim */
 };
 
@@ -106,6 +109,7 @@ struct client {
     struct list_node in_part;
     struct list_node in_verify; /* linked: broker_take_verify() has not given it */
     struct list_node in_copy;
+    struct list_node in_listeners;
     uint64_t id;
     struct part *part;
     struct seat *seat;     /* a distribute subscriber's */
@@ -136,6 +140,9 @@ struct broker {
     struct list verify; /* connections whose password nobody checks yet */
     struct list dirty;  /* parts */
     struct heap timers;
+    struct list listeners; /* clients that notices are pushed to */
+    struct actor actor;    /* broker/audit.h */
+    struct event_totals event_totals;
     uint64_t committed_index;
     uint64_t volatile_tag; /* what messages of durability 0 rest on: mostly nothing */
     uint64_t config_version;
@@ -151,6 +158,7 @@ struct broker {
     uint64_t messages_most; /* bytes, of all queues */
     uint64_t queue_settings[SETTING_COUNT];
     uint32_t rows;         /* of statistics that were due this turn */
+    uint32_t notices;      /* the same */
     uint32_t leases_ended; /* this turn */
     uint64_t released;     /* this turn: messages of sessions that ended */
     uint64_t links;

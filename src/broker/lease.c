@@ -2,6 +2,7 @@
  * knows of its lease. */
 #include "broker/lease.h"
 
+#include "broker/audit.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
 #include "broker/inside.h"
@@ -22,6 +23,12 @@ note_waits(void *ctx, struct message *m)
     dispatch_soon(b, part);
 }
 
+static void
+note_dies(void *ctx, const struct queue *q)
+{
+    notices_schedule(ctx, part_of(q));
+}
+
 struct returning
 returns_begin(struct broker *b, const struct queue *q, uint64_t stamp_ms)
 {
@@ -31,6 +38,7 @@ returns_begin(struct broker *b, const struct queue *q, uint64_t stamp_ms)
         .order = q->next_order,
         .dead_order = target == NULL ? 0 : target->next_order,
         .waits_cb = note_waits,
+        .dies_cb = note_dies,
         .ctx = b,
     };
 }

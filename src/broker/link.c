@@ -1,6 +1,7 @@
 /* Links: their beginning, their credit and their end. dispatch.c gives them messages. */
 #include "broker/link.h"
 
+#include "broker/audit.h"
 #include "broker/client.h"
 #include "broker/dispatch.h"
 #include "broker/effects.h"
@@ -44,7 +45,9 @@ find_part(struct broker *b, const struct link_fields *link, struct part **ret_pa
     if (b->state->level < HF_LEVEL_LINKS)
         return FAILURE_LEVEL;
     if (state_queue_by_name(b->state, name) == NULL) {
+        broker_set_actor(b, &link->actor);
         unsigned code = link->may_create ? create(b, name) : FAILURE_NO_QUEUE;
+        broker_set_actor(b, NULL);
         if (code != 0)
             return code;
     }

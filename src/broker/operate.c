@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "broker/admin.h"
+#include "broker/audit.h"
 #include "broker/broker.h"
 #include "broker/call.h"
 #include "broker/client.h"
@@ -52,6 +53,7 @@ uint64_t
 operate_decide(struct broker *b, const struct record *record)
 {
     uint64_t stamp_ms = batch_begin(b, true);
+    audit_record(b, record);
     state_apply_record(b->state, record, stamp_ms);
     batch_add(b, NULL, record);
     batch_set_config(b);
@@ -84,6 +86,7 @@ broker_raise_level(struct broker *b, uint32_t level, uint64_t *ret_batch)
     record.queue = 0;
     record.level = level;
     *ret_batch = operate_decide(b, &record);
+    audit_level(b);
     return ST_OK;
 }
 
@@ -130,7 +133,7 @@ broker_create_queue(struct broker *b,
     enum status status = operate_check_queue(b, spec);
     if (status != ST_OK)
         return status;
-    operate_create_queue(b, spec);
+    audit_creation(b, operate_create_queue(b, spec));
     *ret_batch = batch_open_number(b);
     return ST_OK;
 }
@@ -371,11 +374,12 @@ broker_redrive(struct broker *b,
     if (b->is_full)
         return ST_FULL;
     struct part *part = part_of(q);
-    uint64_t stamp_ms = batch_begin_now(b, m->fields.durability == 2);
+    uint64_t stamp_ms = batch_begin_now(b, m->fields.durability == 2 || audit_is_on(b));
     struct record_message fields = {.id = m->id, .order = q->next_order};
     message_release(b->state, m, fields.order, stamp_ms);
     q->totals.redriven++;
     batch_add_message(b, part, RECORD_REDRIVE, &fields);
+    audit_sweep(b, q, &(struct record_sweep){.is_redrive = true}, 1);
     *ret_batch = batch_open_number(b);
     delay_message_waits(b, part, m);
     dispatch(b, part);

@@ -16,6 +16,7 @@ struct bulk {
     bool is_redrive; /* places is SWEEP_DEAD; else a purge */
     uint8_t places;  /* queue/sweep.h */
     uint8_t reasons;
+    bool is_expiry; /* nobody asked for it, and the audit log does not have it */
     bool has_after;
     bool has_last;
     struct uuid after;

@@ -2,6 +2,7 @@
 #include "broker/part.h"
 
 #include "base/mem.h"
+#include "broker/audit.h"
 #include "broker/call.h"
 #include "broker/delay.h"
 #include "broker/expiry.h"
@@ -74,6 +75,7 @@ part_new(struct broker *b, struct queue *q)
     delays_begin(b, part);
     sessions_schedule(b, part);
     leases_schedule(b, part);
+    notices_schedule(b, part);
     expiry_schedule(b, part);
     runners_begin(b, part);
     part->feeder =

@@ -63,6 +63,19 @@ rights_of(const struct broker *b, const struct client *c, struct access_key *ret
                         &(struct record_access){.id = key->id, .rules = key->rules});
 }
 
+void
+rights_actor(const struct client *c, struct actor *ret_actor)
+{
+    const struct login_fields *key = c->key_login;
+    const struct login_secret *own = &c->part->queue->logins[ROLE_ADMIN];
+    if (key != NULL)
+        actor_set(ret_actor, ACTOR_KEY, VIA_WSS,
+                  slice_of(key->username, key->username_size));
+    else
+        actor_set(ret_actor, ACTOR_LOGIN, VIA_WSS,
+                  slice_of(own->username, own->username_size));
+}
+
 /* One of them is enough. */
 static uint8_t
 needed_for(enum admin_command command)
@@ -72,6 +85,8 @@ needed_for(enum admin_command command)
     case ADMIN_GETSTATS:
     case ADMIN_GETUSAGE:
     case ADMIN_GETCFG:
+    case ADMIN_AUDIT:
+    case ADMIN_NOTICES:
     case ADMIN_REMOTE: /* each asks for more */
         return ACCESS_TO_SEE;
     case ADMIN_GETMSGS:

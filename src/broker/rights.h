@@ -19,6 +19,8 @@ bool rights_take_key(const struct broker *b,
  * id. */
 void
 rights_of(const struct broker *b, const struct client *c, struct access_key *ret_key);
+/* Who it is, for the audit log. */
+void rights_actor(const struct client *c, struct actor *ret_actor);
 /* Whether it may give this command to its own queue. */
 bool rights_allow(const struct broker *b,
                   const struct client *c,

@@ -7,6 +7,7 @@
 #include "broker/runner.h"
 
 #include "base/mem.h"
+#include "broker/audit.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
 #include "broker/inside.h"
@@ -111,6 +112,7 @@ decide(struct broker *b, struct part *part, const struct queue_run *run)
     batch_begin_now(b, true); /* what dies from here on has no earlier stamp */
     run_set(b->state, part->queue, run);
     batch_add(b, part, &record);
+    audit_run(b, part->queue, run);
 }
 
 static void

@@ -15,6 +15,7 @@ enum timer_kind {
     TIMER_PURGE,    /* a part: a purge goes on */
     TIMER_EXPIRY,   /* a part: what is kept for a time is looked at */
     TIMER_CATCH_UP, /* a part: a subscription that is behind is fed */
+    TIMER_NOTICE,   /* a part: a notice is due */
     TIMER_PUSH,     /* a connection: live statistics */
     TIMER_POLL,     /* a poll: it has waited long enough */
     TIMER_RUN,      /* a runner: its next step */

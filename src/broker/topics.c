@@ -2,6 +2,7 @@
  * entry, so no node ever has half of it. */
 #include "broker/topics.h"
 
+#include "broker/audit.h"
 #include "broker/inside.h"
 #include "broker/operate.h"
 #include "broker/runner.h"
@@ -38,6 +39,7 @@ broker_create_topic(struct broker *b, const struct queue_spec *spec)
     record.type = RECORD_TOPIC_MAKE;
     record.queue = operate_create_queue(b, spec)->number;
     operate_decide(b, &record);
+    audit_creation(b, state_queue(b->state, record.queue));
     batch_unpin(b);
     return 0;
 }
@@ -110,7 +112,9 @@ broker_create_subscription(struct broker *b, const struct subscription_spec *spe
     };
     batch_pin(b);
     queue.settings[SETTING_DEAD_LETTERS_TO] = operate_create_queue(b, &dlq)->number;
-    subscription_decide(b, operate_create_queue(b, &queue), &fields, true);
+    const struct queue *q = operate_create_queue(b, &queue);
+    subscription_decide(b, q, &fields, true);
+    audit_creation(b, q);
     batch_unpin(b);
     return 0;
 }
@@ -125,6 +129,7 @@ broker_set_filter(struct broker *b, const struct queue *q, const struct filter *
     struct subscription_fields fields = q->subscription->fields;
     fields.filter = *filter;
     subscription_decide(b, q, &fields, true);
+    audit_subscription(b, q, EVENT_FILTER);
     return 0;
 }
 
@@ -142,6 +147,7 @@ broker_set_paused(struct broker *b, const struct queue *q, bool is_paused)
     fields.is_paused = is_paused;
     batch_pin(b);
     subscription_decide(b, q, &fields, true);
+    audit_subscription(b, q, is_paused ? EVENT_PAUSE : EVENT_RESUME);
     runners_cancel(b, part_of(q));
     runners_cancel(b, part_of(run_source(b->state, q, RUN_REDRIVE)));
     batch_unpin(b);

@@ -138,6 +138,9 @@ command_read(struct command *command, struct slice line)
         const struct json_member *m = json_find(o, "argv");
         if (m != NULL && m->type == JSON_ARRAY)
             st = read_argv(command, m->value);
+        m = json_find(o, "user");
+        if (command->actor.kind == ACTOR_CLUSTER && m != NULL && m->type == JSON_STRING)
+            actor_set(&command->actor, ACTOR_USER, VIA_CONTROL, m->value);
     }
     json_object_fini(o);
     mem_free(o);
@@ -154,5 +157,8 @@ command_write(const struct command *command, struct bytes *out)
     for (size_t i = 0; i < command->argc; i++)
         json_put_string(&w, NULL, command->argv[i]);
     json_array_end(&w);
+    if (command->actor.kind == ACTOR_USER)
+        json_put_text(&w, "user",
+                      slice_of(command->actor.name, command->actor.name_size));
     json_object_end(&w);
 }

@@ -7,7 +7,8 @@
 struct command *command_new(struct node *n,
                             void (*done_cb)(void *ctx, struct command *command),
                             void *done_ctx);
-/* Its words out of {"argv":["noun","verb",...]}. ST_INVALID. */
+/* Its words out of {"argv":["noun","verb",...]}. ST_INVALID.
+ * One that has no actor yet, as it comes from another node, takes that from "user". */
 enum status command_read(struct command *command, struct slice line) MUST_USE;
 /* Appends such a line, without its end. */
 void command_write(const struct command *command, struct bytes *out);

@@ -1,11 +1,25 @@
 /* Commands: whoever may use the control socket is an administrator of every queue. What
  * one asks over wss is asked here in the same words, and the reply is the same. */
 #include "base/text.h"
+#include "broker/events.h"
 #include "broker/operate.h"
 #include "control/commands_args.h"
 #include "protocol/websocket/request.h"
+#include "queue/level.h"
 
 #include <string.h>
+
+/* text is UTF-8. NULL: no memory. */
+static struct request *
+parse(struct slice text, uint64_t conn)
+{
+    struct speaker speaker = {
+        .conn = conn, .role = ROLE_ADMIN, .type = QUEUE_DISTRIBUTE};
+    struct request_parser *parser = request_parser_new();
+    struct request *r = request_parse(parser, &speaker, true, text);
+    request_parser_free(parser);
+    return r;
+}
 
 static void
 run_ask(struct command *command)
@@ -25,11 +39,7 @@ run_ask(struct command *command)
                      (unsigned long long)most, q->name);
         return;
     }
-    struct speaker speaker = {.role = ROLE_ADMIN, .type = QUEUE_DISTRIBUTE};
-    struct request_parser *parser = request_parser_new();
-    speaker.conn = command_wait_reply(command);
-    struct request *r = request_parse(parser, &speaker, true, text);
-    request_parser_free(parser);
+    struct request *r = parse(text, command_wait_reply(command));
     enum status st = r == NULL ? ST_NOMEM
                                : broker_ask(replica_broker(command->node->replica),
                                             slice_from_text(q->name), r);
@@ -37,8 +47,36 @@ run_ask(struct command *command)
         command_fail_status(command, st, "there is no such queue");
 }
 
+/* The requests audit and notices, about the whole cluster. */
+static void
+run_events(struct command *command)
+{
+    struct broker *b = replica_broker(command->node->replica);
+    struct request *r = parse(slice_from_text(command->argv[2]), 0);
+    struct json_writer w;
+    if (r == NULL) {
+        command_fail_status(command, ST_NOMEM, "");
+        return;
+    }
+    if (r->code != 0 || r->parcel.kind != PARCEL_ADMIN || r->admin->events.list == 0) {
+        command_fail(command, EXIT_USAGE, "%s",
+                     failure_text(r->code != 0 ? r->code : FAILURE_COMMAND));
+    } else if (broker_level(b) < HF_LEVEL_TOPICS && !broker_is_new_cluster(b)) {
+        command_fail_status(command, ST_VERSION, "");
+    } else {
+        json_write_begin(&w, &command->json);
+        json_object_begin(&w, NULL);
+        broker_read_events(b, &r->admin->events, &(struct viewer){.is_operator = true},
+                           &w);
+        json_object_end(&w);
+        command_wait_batch(command, broker_barrier(b));
+    }
+    parcel_free(&r->parcel);
+}
+
 const struct command_info COMMANDS_ADMIN[] = {
     {"admin", "ask", COMMAND_AT_LEADER, 1, 3, run_ask,
      "admin ask REQUEST [--queue NAME]"},
+    {"admin", "events", COMMAND_AT_LEADER, 1, 1, run_events, "admin events REQUEST"},
     {.noun = NULL},
 };

@@ -8,7 +8,10 @@
 #include "control/errands.h"
 #include "control/stream.h"
 
+#include <pwd.h>
+#include <stdio.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -24,6 +27,7 @@ struct client {
     struct list_node link;
     struct control *control;
     uv_pipe_t pipe;
+    struct actor actor;
     struct bytes line; /* what has come of the request */
     struct bytes reply;
     struct bytes next;             /* waits until reply is written */
@@ -210,6 +214,7 @@ run_line(struct client *client, struct slice line)
 {
     struct control *c = client->control;
     struct command *command = command_new(c->node, client_done_cb, client);
+    command->actor = client->actor;
     command->progress_cb = client_progress_cb;
     client->is_busy = true;
     errands_begin(&c->errands, command, line);
@@ -258,6 +263,46 @@ read_cb(uv_stream_t *stream, ssize_t size, const uv_buf_t *buf)
         try_next(client);
 }
 
+/* Its name in /etc/passwd, else its number. getpwuid() might wait for a directory server,
+ * and the whole node with it. */
+static void
+put_user(struct bytes *out, uid_t uid)
+{
+    FILE *file = fopen("/etc/passwd", "re");
+    struct passwd entry;
+    struct passwd *read = NULL;
+    char line[1024];
+    bool is_found = false;
+    while (file != NULL && !is_found &&
+           fgetpwent_r(file, &entry, line, sizeof line, &read) == 0)
+        is_found = entry.pw_uid == uid;
+    if (is_found)
+        bytes_put_text(out, entry.pw_name);
+    else
+        bytes_put_decimal(out, uid);
+    if (file != NULL)
+        (void)fclose(file);
+}
+
+/* "root@node2": the kernel says who has connected. */
+static bool
+identify(struct client *client)
+{
+    struct ucred peer;
+    socklen_t size = sizeof peer;
+    struct bytes name = {0};
+    uv_os_fd_t fd = -1;
+    if (uv_fileno((uv_handle_t *)&client->pipe, &fd) != 0 ||
+        getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0)
+        return false;
+    put_user(&name, peer.uid);
+    bytes_put_text(&name, "@node");
+    bytes_put_decimal(&name, client->control->node->config->node_id);
+    actor_set(&client->actor, ACTOR_USER, VIA_CONTROL, slice_of(name.data, name.size));
+    bytes_fini(&name);
+    return true;
+}
+
 static void
 accept_cb(uv_stream_t *listener, int status)
 {
@@ -272,7 +317,8 @@ accept_cb(uv_stream_t *listener, int status)
     c->client_count++;
     if (uv_accept(listener, (uv_stream_t *)&client->pipe) != 0 ||
         c->client_count > LIMIT_CONTROL_CLIENTS ||
-        uv_read_start((uv_stream_t *)&client->pipe, alloc_cb, read_cb) != 0)
+        uv_read_start((uv_stream_t *)&client->pipe, alloc_cb, read_cb) != 0 ||
+        !identify(client))
         client_close(client);
 }
 

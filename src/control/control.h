@@ -36,6 +36,7 @@ struct control_stream;
 struct command {
     struct list_node link; /* commands that wait (errands.h) */
     struct node *node;
+    struct actor actor; /* who asks, for the audit log */
     size_t argc;
     char *argv[CONTROL_ARGS_MAX]; /* owned */
     /* Who asks (caller.h); NULL: the operator, who may do everything. And the queue that
@@ -88,7 +89,8 @@ void control_ask_leader(struct node *n,
                         void (*done_cb)(void *ctx, struct command *command),
                         void *done_ctx);
 /* For one that was prepared on another thread: does this node still lead, and stay so?
- * False: leadership moves, and the command will begin anew where it is then. */
+ * False: leadership moves, and the command will begin anew where it is then. True: what
+ * the broker decides next is done in the name of its actor. */
 bool command_may_decide(struct command *command) MUST_USE;
 /* Answers when the batch is committed, or says that leadership was lost. */
 void command_wait_batch(struct command *command, uint64_t batch);

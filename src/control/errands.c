@@ -4,6 +4,7 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "broker/audit.h"
 #include "control/command.h"
 #include "control/commands.h"
 #include "protocol/websocket/reply.h"
@@ -79,6 +80,16 @@ is_between_leaders(const struct node *n, const struct replica_status *status)
             !status->is_frozen);
 }
 
+/* One step of a command, which may be gone afterwards. */
+static void
+act(struct command *command, void (*step_cb)(struct command *command))
+{
+    struct broker *b = replica_broker(command->node->replica);
+    broker_set_actor(b, &command->actor);
+    step_cb(command);
+    broker_set_actor(b, NULL);
+}
+
 void
 errands_run(struct errands *e, struct command *command)
 {
@@ -91,7 +102,7 @@ errands_run(struct errands *e, struct command *command)
         is_between_leaders(n, &status))
         list_push_back(&e->held, &command->link);
     else if (place == COMMAND_HERE || status.is_serving)
-        command_run(command);
+        act(command, command_run);
     else if (was_forwarded || command->caller != NULL) /* no frame has a caller */
         command_fail(command, EXIT_NO_LEADER, "the leader has just changed: try again");
     else if (n->is_removed && place != COMMAND_AT_LEADER_IF_ANY)
@@ -169,8 +180,10 @@ command_may_decide(struct command *command)
 {
     struct node *n = command->node;
     if (broker_is_leading(replica_broker(n->replica)) &&
-        !replica_is_handing_over(n->replica))
+        !replica_is_handing_over(n->replica)) {
+        broker_set_actor(replica_broker(n->replica), &command->actor);
         return true;
+    }
     list_push_back(&control_errands(n->control)->held, &command->link);
     return false;
 }
@@ -217,7 +230,7 @@ batch_is_there(struct command *command)
         return;
     }
     list_remove(&command->link);
-    command->then_cb(command);
+    act(command, command->then_cb);
 }
 
 void

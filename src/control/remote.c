@@ -190,6 +190,7 @@ remote_take(struct node *n, struct parcel *parcel, remote_send_cb *send_cb)
     *asked = (struct asked){r, send_cb};
     struct command *command = command_new(n, done_cb, asked);
     command->caller = r->admin->remote.caller;
+    command->actor = r->admin->remote.actor;
     command->own_queue = r->admin->remote.queue;
     if (remote_read(command, blob_slice(r->admin->remote.request)))
         errands_run(control_errands(n->control), command);

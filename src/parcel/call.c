@@ -55,6 +55,13 @@ call_new(enum call_verb verb, uint64_t conn, struct slice queue, uint8_t entries
 }
 
 void
+call_set_actor(struct call *call, const struct access_key *key, enum actor_via via)
+{
+    if (call != NULL && call->verb >= CALL_QUEUE_CREATE)
+        actor_set(&call->actor, ACTOR_KEY, via, slice_of(key->id, key->id_size));
+}
+
+void
 call_fini(struct call *call)
 {
     for (unsigned i = 0; call->send != NULL && i < call->entries; i++)

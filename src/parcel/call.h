@@ -125,6 +125,7 @@ struct call {
     uint8_t entries;    /* in use, of send, handles and results */
     uint8_t queue_size; /* all but LIST */
     char queue[CALL_NAME_BYTES];
+    struct actor actor; /* for the audit log; calls about messages need none */
 
     /* RECEIVE, PEEK: at most entries messages. */
     bool has_wait;  /* else the queue's wait-secs */
@@ -179,6 +180,9 @@ struct call *call_new(enum call_verb verb,
                       uint64_t conn,
                       struct slice queue,
                       uint8_t entries) MUST_USE;
+/* Says who has signed it. call may be NULL. */
+void
+call_set_actor(struct call *call, const struct access_key *key, enum actor_via via);
 /* The same but for the call itself: parcel_free() calls it. */
 void call_fini(struct call *call);
 /* The size of the messages that it has received, or peeked at. */

@@ -178,7 +178,11 @@ enum failure_kind {
     X(FAILURE_ARCHIVE_GONE, 640, ABSENT,                                               \
       "The archive has dropped messages that the replay had not come to.")             \
     X(FAILURE_ARCHIVE_READ, 641, SERVER,                                               \
-      "The archive could not be read for five minutes.")                           \
+      "The archive could not be read for five minutes.")                               \
+    /* The audit log and notices */                                                    \
+    X(FAILURE_EVENT_QUERY, 650, REQUEST,                                               \
+      "Invalid after, count, name, from_ms, to_ms or subscribe.")                      \
+    X(FAILURE_LISTENERS, 651, FULL, "Too many connections listen for notices.")        \
     /* Commands of two words, and access keys of administrators */                     \
     X(FAILURE_DENIED, 660, LOGIN, "The login does not have the right to do this.")     \
     X(FAILURE_ARGUMENT, 661, REQUEST, "A field of the command is missing or wrong.")   \

@@ -99,6 +99,7 @@ free_request(struct request *r)
         mem_free_secret(r->login);
     } else if (r->parcel.kind == PARCEL_ADMIN && r->admin != NULL) {
         blob_put(r->admin->publish.body);
+        bytes_fini(&r->admin->members);
         blob_put(r->admin->remote.request);
         mem_free(r->admin->remote.caller);
         blob_put_secret(r->admin->remote.result);
@@ -143,10 +144,13 @@ parcel_free(struct parcel *parcel)
         blob_put(((struct delivery *)(void *)parcel)->body);
         mem_free(parcel);
         break;
+    case PARCEL_PUSH:
+        bytes_fini(&((struct push *)(void *)parcel)->event);
+        mem_free(parcel);
+        break;
     case PARCEL_CLOSED:
     case PARCEL_PROGRESS:
     case PARCEL_NOTICE:
-    case PARCEL_PUSH:
     case PARCEL_DRAINED:
     case PARCEL_PROBE:
     case PARCEL_CLOSE:

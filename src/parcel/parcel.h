@@ -37,7 +37,7 @@ enum parcel_kind {
     /* core to network thread */
     PARCEL_DELIVERY, /* struct delivery: a message for a subscriber */
     PARCEL_NOTICE,   /* struct notice: an administrator took a held message */
-    PARCEL_PUSH,     /* struct push: live statistics */
+    PARCEL_PUSH,     /* struct push: live statistics, or a notice of broker/events.h */
     PARCEL_DRAINED,  /* struct drained: a link was given all that there is */
     PARCEL_PROBE,    /* struct parcel alone: a client that does not answer is closed */
     PARCEL_CLOSE,    /* struct parcel alone: close without a word and without a code */
@@ -173,6 +173,8 @@ enum admin_command {
     ADMIN_REDRIVE,
     ADMIN_PURGE,
     ADMIN_HISTORY,
+    ADMIN_AUDIT,
+    ADMIN_NOTICES,
     ADMIN_REMOTE, /* of two words: one of holdfastctl's (control/remote.h) */
 };
 
@@ -202,6 +204,7 @@ struct admin_remote {
     struct blob *request; /* the JSON object as it came */
     /* The broker adds who asks (malloc'ed), and where: */
     struct access_key *caller;
+    struct actor actor;
     char queue[LIMIT_QUEUE_NAME_BYTES + 1];
     /* The node adds the answer, which may have passwords: */
     struct blob *result; /* a JSON object */
@@ -212,7 +215,7 @@ struct admin_fields {
     enum admin_command command;
     bool has_subscribe;
     uint32_t subscribe_secs; /* 0, or 30 to 900 */
-    bool flag;               /* average, totals */
+    bool flag;               /* average, totals; NOTICES: subscribe */
     bool has_date;    /* year, month and day are well formed (checked calendar) */
     uint64_t day;     /* days since 1970 */
     bool is_before;   /* page: before (else after) */
@@ -224,6 +227,8 @@ struct admin_fields {
     struct publish_fields publish;
     struct record_settings_set settings;
     struct admin_bulk bulk; /* REDRIVE, PURGE: with count at most; filters of a list */
+    struct event_query events; /* AUDIT, NOTICES */
+    struct bytes members;      /* of the reply, REPLY_MEMBERS */
     struct admin_remote remote;
 };
 
@@ -237,6 +242,7 @@ struct admin_fields {
 struct link_fields {
     uint8_t name_size; /* 0: this is no link */
     char name[LIMIT_QUEUE_NAME_BYTES];
+    struct actor actor;
     bool may_create; /* the queue, if it is not there */
     bool is_taking;  /* a subscriber's messages are gone when they are given */
 };
@@ -275,6 +281,7 @@ enum reply_shape {
     REPLY_BULK,        /* {"status":"Success.","count":N,"more":..,"last":..} */
     REPLY_RESULT,      /* {"status":"Success.","result":{..}} */
     REPLY_STORY,       /* {"status":"Success.","id":..,..,"csv":"rows"} */
+    REPLY_MEMBERS,     /* {"status":"Success.",..} with JSON that the broker wrote */
 };
 
 /* One message as administrators see it. In REPLY_MESSAGE body is a reference. */
@@ -385,6 +392,7 @@ struct drained {
 struct push {
     struct parcel parcel;
     uint64_t live[STATS_COLUMNS];
+    struct bytes event; /* not empty: a notice as a JSON object, instead */
 };
 
 /* Frees any parcel with all it owns; wipes passwords. NULL is fine. Any thread. */

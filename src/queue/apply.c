@@ -9,6 +9,7 @@
 #include "queue/access.h"
 #include "queue/admin.h"
 #include "queue/dedup.h"
+#include "queue/events.h"
 #include "queue/journal.h"
 #include "queue/level.h"
 #include "queue/run.h"
@@ -296,6 +297,7 @@ apply_in_queue(struct state *s,
     case RECORD_NOOP:
     case RECORD_EPOCH:
     case RECORD_LEVEL:
+    case RECORD_EVENT:
     case RECORD_ACCESS_SET:
     case RECORD_ACCESS_DELETE:
     case RECORD_QUEUE_CREATE:
@@ -345,6 +347,10 @@ state_apply_record(struct state *s, const struct record *record, uint64_t stamp_
     }
     if (record->type == RECORD_LEVEL) {
         state_raise_level(s, record->level);
+        return;
+    }
+    if (record->type == RECORD_EVENT) {
+        (void)events_add(s, &record->event);
         return;
     }
     if (record->type == RECORD_ACCESS_SET) {

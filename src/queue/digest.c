@@ -9,6 +9,7 @@
 
 #include "queue/access.h"
 #include "queue/dedup.h"
+#include "queue/events.h"
 #include "queue/history.h"
 #include "queue/level.h"
 #include "queue/run.h"
@@ -106,7 +107,7 @@ digest_frame(const struct state *s)
         h = mix_access(h, &CONTAINER_OF(n, struct kept_access, in_access)->fields);
     LIST_FOREACH (node, &s->queues)
         h = mix_queue(h, CONTAINER_OF(node, struct queue, in_state), s->level);
-    return h;
+    return digest_events(h, s);
 }
 
 static uint64_t

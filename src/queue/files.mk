@@ -7,6 +7,8 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/dedup.c src/queue/dedup.h \
 	src/queue/digest.c src/queue/digest.h \
 	src/queue/envelope.h \
+	src/queue/event_fields.h \
+	src/queue/events.c src/queue/events.h \
 	src/queue/history.c src/queue/history.h \
 	src/queue/image.c src/queue/image.h src/queue/image_format.h \
 	src/queue/image_loader.c \

@@ -17,6 +17,7 @@
 #include "queue/access.h"
 #include "queue/dedup.h"
 #include "queue/digest.h"
+#include "queue/events.h"
 #include "queue/history.h"
 #include "queue/image_format.h"
 #include "queue/level.h"
@@ -226,6 +227,8 @@ write_queue(struct image *image, const struct queue *q)
         write_frame(image, IMAGE_SUBSCRIPTION, slice_of(NULL, 0));
     }
     write_kept_logins(image, q);
+    if (image_noticed_put(b, &q->noticed))
+        write_frame(image, IMAGE_NOTICED, slice_of(NULL, 0));
     for (uint32_t i = 0; q->runs != NULL && i < q->runs->count; i++) {
         run_encode(b, &q->runs->all[i]);
         write_frame(image, IMAGE_RUN, slice_of(NULL, 0));
@@ -260,6 +263,8 @@ write_header(struct image *image, const struct state *s)
         access_encode(b, &CONTAINER_OF(n, struct kept_access, in_access)->fields);
         write_frame(image, IMAGE_ACCESS, slice_of(NULL, 0));
     }
+    for (const struct kept_event *e = events_after(s, 0); e != NULL; e = events_next(e))
+        write_frame(image, IMAGE_EVENT, slice_of(e->bytes, e->size_bytes));
 }
 
 static void

@@ -37,7 +37,9 @@ enum image_frame {
     IMAGE_TOPIC = 13, /* these three (level 7) right behind their queue */
     IMAGE_SEGMENT = 14,
     IMAGE_SUBSCRIPTION = 15,
-    IMAGE_COPY = 16, /* a message whose fields and blob an earlier one has */
+    IMAGE_COPY = 16,    /* a message whose fields and blob an earlier one has */
+    IMAGE_EVENT = 18,   /* behind the access keys */
+    IMAGE_NOTICED = 19, /* behind the kept logins */
 };
 
 struct image_counts {

@@ -12,6 +12,7 @@
 #include "queue/access.h"
 #include "queue/dedup.h"
 #include "queue/digest.h"
+#include "queue/events.h"
 #include "queue/history.h"
 #include "queue/image_format.h"
 #include "queue/image_message.h"
@@ -367,6 +368,10 @@ load_frame(struct image_loader *l, struct slice unit)
         return load_kept_login(l, &r);
     case IMAGE_GIVEN:
         return load_given(l, &r);
+    case IMAGE_EVENT:
+        return image_event_get(l->state, &r);
+    case IMAGE_NOTICED:
+        return image_noticed_get(l->state, l->queue, &r);
     case IMAGE_ACCESS:
         return load_access(l, &r);
     case IMAGE_DEDUP:

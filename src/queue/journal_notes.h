@@ -19,6 +19,9 @@ enum note_kind {
     NOTE_SESSION_GONE, /* was there */
     NOTE_QUEUE_NEW,
     NOTE_QUEUE_GONE,
+    NOTE_EVENT_NEW,
+    NOTE_EVENT_GONE,
+    NOTE_NOTICED,
     NOTE_LOGIN,
     NOTE_SETTING,
     NOTE_ROW,  /* a history had one row less */
@@ -80,6 +83,11 @@ struct note {
         struct {
             uint32_t old;
         } level;
+        struct kept_event *event; /* _NEW; _GONE: owned */
+        struct {
+            struct queue *queue;
+            struct noticed old;
+        } noticed;
         struct {
             struct kept_access *old; /* owned */
             struct kept_access *now; /* in the state */

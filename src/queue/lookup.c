@@ -69,6 +69,13 @@ queue_dead_target(const struct state *s, const struct queue *q)
     return target == NULL || target->topic != NULL ? NULL : target;
 }
 
+uint64_t
+queue_dead_letters(const struct state *s, const struct queue *q)
+{
+    const struct queue *target = queue_dead_target(s, q);
+    return q->counts.dead + (target == NULL ? 0 : target->counts.messages);
+}
+
 bool
 queue_is_dead_target(const struct state *s, const struct queue *q)
 {

@@ -127,6 +127,15 @@ struct queue_totals {
     uint64_t dead_for[DEAD_REASONS];
 };
 
+/* What notices have told of a queue (queue/events.h). Replicated, so that a new leader
+ * neither forgets one nor repeats it. */
+struct noticed {
+    uint64_t dead_ms;    /* the last one about dead letters */
+    uint64_t dead_since; /* how many have died since */
+    uint64_t missed_ms;  /* the last one about what a subscription has missed */
+    uint64_t missed;     /* how many it had missed by then */
+};
+
 struct queue {
     struct list_node in_state;
     struct map_node in_by_name;
@@ -158,6 +167,7 @@ struct queue {
     uint64_t next_order;               /* above every order ever used here */
     uint64_t next_session;
     struct queue_counts counts;
+    struct noticed noticed;
     uint64_t *all_bytes;        /* state->messages_bytes */
     struct queue_totals totals; /* leader's */
     struct history *stats;

@@ -7,6 +7,7 @@
 
 #include "base/limits.h"
 #include "queue/access.h"
+#include "queue/events.h"
 #include "queue/level.h"
 #include "queue/run.h"
 #include "queue/subscription.h"
@@ -201,6 +202,9 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
     case RECORD_LEVEL:
         assert(record->level >= HF_LEVEL_FIRST);
         bytes_put_u32(out, record->level);
+        break;
+    case RECORD_EVENT:
+        events_encode(out, &record->event);
         break;
     case RECORD_ACCESS_SET:
         access_encode(out, &record->access);

@@ -34,6 +34,7 @@ struct record {
         uint32_t level;  /* LEVEL, queue/level.h */
         uint32_t count;  /* DEDUPS_FORGET, TOPIC_TRIM */
         struct record_access access;
+        struct record_event event;
         struct record_queue_create create;
         struct record_login_set login;
         struct record_settings_set settings;
@@ -63,7 +64,8 @@ static inline bool
 record_has_queue(enum record_type type)
 {
     return type != RECORD_NOOP && type != RECORD_EPOCH && type != RECORD_LEVEL &&
-           type != RECORD_ACCESS_SET && type != RECORD_ACCESS_DELETE;
+           type != RECORD_ACCESS_SET && type != RECORD_ACCESS_DELETE &&
+           type != RECORD_EVENT;
 }
 
 /* Times, orders and session numbers are below these: arithmetic on them cannot

@@ -8,6 +8,7 @@
 
 #include "base/limits.h"
 #include "queue/access.h"
+#include "queue/events.h"
 #include "queue/run.h"
 #include "queue/subscription.h"
 #include "queue/sweep.h"
@@ -303,6 +304,9 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
     case RECORD_LEVEL:
         record->level = read_u32(r);
         return record->level == 0 ? ST_CORRUPT : ST_OK;
+    case RECORD_EVENT:
+        events_decode(r, &record->event);
+        return ST_OK;
     case RECORD_ACCESS_SET:
         access_decode(r, &record->access);
         return ST_OK;

@@ -5,6 +5,7 @@
 
 #include "base/limits.h"
 #include "base/uuid.h"
+#include "queue/event_fields.h"
 #include "queue/login.h"
 #include "queue/message_fields.h"
 #include "queue/settings.h"
@@ -58,8 +59,9 @@ enum record_type {
     RECORD_TOPIC_MAKE = 45, /* a queue made in this entry is a topic */
     RECORD_TOPIC_TRIM = 46, /* its archive drops the oldest segments */
     RECORD_SUBSCRIPTION_SET =
-        47,           /* a queue made in this entry is one; or one changes */
-    RECORD_FEED = 48, /* it gets messages from the archive */
+        47,            /* a queue made in this entry is one; or one changes */
+    RECORD_FEED = 48,  /* it gets messages from the archive */
+    RECORD_EVENT = 50, /* a line of the audit log, or a notice */
     RECORD_TYPE_COUNT
 };
 

@@ -14,6 +14,7 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "queue/events.h"
 #include "queue/journal_notes.h"
 #include "queue/keys.h"
 #include "queue/leased.h"
@@ -97,6 +98,9 @@ message_die(struct state *s,
         message_remove(s, m);
         return;
     }
+    events_count_death(s, m->queue);
+    if (how->dies_cb != NULL)
+        how->dies_cb(how->ctx, q);
     if (to == NULL || copy != NULL || m->is_damaged) {
         message_to_dlq(s, m, reason, how->now_ms);
         return;

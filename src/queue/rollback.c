@@ -3,6 +3,7 @@
 #include "queue/journal.h"
 
 #include "base/mem.h"
+#include "queue/events.h"
 #include "queue/history.h"
 #include "queue/image.h"
 #include "queue/journal_notes.h"
@@ -28,6 +29,9 @@ forget(struct state *s, const struct note *note)
         break;
     case NOTE_QUEUE_GONE:
         queue_unpin(s, note->queue.queue);
+        break;
+    case NOTE_EVENT_GONE:
+        mem_free(note->event);
         break;
     case NOTE_LOGIN:
         mem_free(note->login.old);
@@ -57,6 +61,8 @@ forget(struct state *s, const struct note *note)
     case NOTE_SESSION:
     case NOTE_SESSION_NEW:
     case NOTE_QUEUE_NEW:
+    case NOTE_EVENT_NEW:
+    case NOTE_NOTICED:
     case NOTE_SETTING:
     case NOTE_ROW:
     case NOTE_EPOCH:
@@ -140,6 +146,11 @@ undo(struct state *s, const struct note *note)
         break;
     case NOTE_QUEUE_GONE:
         undo_queue_gone(s, note->queue.queue);
+        break;
+    case NOTE_EVENT_NEW:
+    case NOTE_EVENT_GONE:
+    case NOTE_NOTICED:
+        events_undo(s, note);
         break;
     case NOTE_LOGIN:
         note->login.queue->logins[note->login.role] = note->login.old[0].login;

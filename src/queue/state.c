@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "queue/access.h"
 #include "queue/dedup.h"
+#include "queue/events.h"
 #include "queue/journal.h"
 #include "queue/level.h"
 #include "queue/place.h"
@@ -19,6 +20,7 @@ state_new(void)
     map_init(&s->by_number);
     tree_init(&s->names, queue_compare_names);
     access_init(s);
+    s->events = events_new();
     s->next_queue = 1;
     s->level = HF_LEVEL_FIRST;
     return s;
@@ -42,6 +44,7 @@ state_free(struct state *s)
     map_fini(&s->by_name);
     map_fini(&s->by_number);
     access_fini(s);
+    events_free(s->events);
     message_pool_fini(&s->pool);
     mem_free(s);
 }

@@ -76,6 +76,7 @@ struct state {
     uint64_t epoch_floor_ms; /* stamp of the last entry before the last EPOCH */
     struct journal *journal; /* leader only, else NULL */
     struct image *image;     /* being taken, else NULL */
+    struct events *events;   /* queue/events.h */
     uint32_t image_mark;
     bool has_passed_on; /* follower: it has messages of durability 0 */
     bool is_heir;       /* and the next EPOCH is this node's own */
@@ -113,6 +114,8 @@ struct queue *state_queue(const struct state *s, uint32_t number);
 struct queue *state_queue_by_name(const struct state *s, struct slice name);
 /* Where its dead letters go, instead of staying; NULL: they stay. */
 struct queue *queue_dead_target(const struct state *s, const struct queue *q);
+/* Its own dead letters, and all messages of that queue. */
+uint64_t queue_dead_letters(const struct state *s, const struct queue *q);
 /* Whether any queue's dead letters come here. O(queues). */
 bool queue_is_dead_target(const struct state *s, const struct queue *q);
 /* In the order of their names: the first one from that name on (strictly: behind it),

@@ -71,6 +71,8 @@ struct returning {
     bool is_unseen;      /* it was sent to nobody, and does not count as given */
     /* Leader: is told of each that waits now, perhaps in another queue; or NULL. */
     void (*waits_cb)(void *ctx, struct message *m);
+    /* The same of the queue of each that becomes a dead letter. */
+    void (*dies_cb)(void *ctx, const struct queue *q);
     void *ctx;
 };
 

@@ -397,6 +397,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_NOOP:
     case RECORD_EPOCH:
     case RECORD_LEVEL:
+    case RECORD_EVENT:
     case RECORD_ACCESS_SET:
     case RECORD_ACCESS_DELETE:
     case RECORD_QUEUE_CREATE:
@@ -432,6 +433,8 @@ fit_record(struct fit *fit, struct record *record)
         record->level = HF_LEVEL_FIRST + record->level % HF_LEVEL_NOW;
         return true;
     }
+    if (record->type == RECORD_EVENT)
+        return fit->state->level >= HF_LEVEL_TOPICS;
     if (record->type == RECORD_ACCESS_SET)
         return fit->state->level >= HF_LEVEL_PULL &&
                fit->state->access.count < LIMIT_ACCESS_KEYS;

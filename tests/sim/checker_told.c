@@ -351,6 +351,8 @@ told_admin(struct checker *k,
     case ADMIN_GETUSAGE:
     case ADMIN_REDRIVE:
     case ADMIN_PURGE:
+    case ADMIN_AUDIT:
+    case ADMIN_NOTICES:
     case ADMIN_HISTORY:
     case ADMIN_REMOTE:
         break;

@@ -43,6 +43,8 @@ fill(struct sim *s, struct op *op, struct admin_fields *fields)
         return true;
     case ADMIN_REDRIVE: /* by an operator: client_redrive.c */
     case ADMIN_PURGE:
+    case ADMIN_AUDIT:
+    case ADMIN_NOTICES:
     case ADMIN_HISTORY:
     case ADMIN_REMOTE:
         return false;

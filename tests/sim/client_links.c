@@ -21,7 +21,8 @@ attach(struct sim *s, struct sim_client *c)
     l->heard_us = s->now_us;
     r->login->role = l->is_producer ? ROLE_PUBLISHER : ROLE_SUBSCRIBER;
     r->login->link =
-        (struct link_fields){sizeof LINKS_QUEUE - 1, LINKS_QUEUE, true, l->is_taking};
+        (struct link_fields){sizeof LINKS_QUEUE - 1, LINKS_QUEUE, .may_create = true,
+                             .is_taking = l->is_taking};
     client_send(s, c, r);
 }
 

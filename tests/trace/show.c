@@ -117,6 +117,7 @@ record_name(enum record_type type)
         [RECORD_REDRIVE_SOME] = "redrive-some",
         [RECORD_PURGE] = "purge",
         [RECORD_SESSION_CLOSE] = "session-close",
+        [RECORD_EVENT] = "event",
         [RECORD_ACCESS_SET] = "access-set",
         [RECORD_ACCESS_DELETE] = "access-delete",
     };
@@ -281,6 +282,8 @@ show_success(struct show *show, const struct reply *reply)
     case REPLY_BULK:
         bytes_printf(out, "count=%" PRIu64 " %s", reply->number,
                      reply->has_more ? "more" : "all");
+        break;
+    case REPLY_MEMBERS:
         break;
     case REPLY_STORY:
         show_story(out, reply->story);

@@ -7,6 +7,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/model_events.c \
 	tests/unit/broker/news.c tests/unit/broker/news.h \
 	tests/unit/broker/test_access.c \
+	tests/unit/broker/test_audit.c \
 	tests/unit/broker/test_batch.c \
 	tests/unit/broker/test_bounds.c \
 	tests/unit/broker/test_bulk.c \

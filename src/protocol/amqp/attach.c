@@ -195,6 +195,8 @@ ask_broker(struct amqp *a, struct amqp_link *link, struct slice performative)
     r->login->role = link->is_producer ? ROLE_PUBLISHER : ROLE_SUBSCRIBER;
     fields->name_size = (uint8_t)strlen(link->queue);
     memcpy(fields->name, link->queue, fields->name_size);
+    actor_set(&fields->actor, a->identity.id_size > 0 ? ACTOR_KEY : ACTOR_ANONYMOUS,
+              VIA_AMQP, slice_of(a->identity.id, a->identity.id_size));
     fields->may_create = a->tools->options.may_create;
     fields->is_taking = link->is_presettled;
     link->login->reports_all = link->is_presettled; /* until then it fills its queue */

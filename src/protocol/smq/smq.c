@@ -210,6 +210,7 @@ make_call(struct smq_ask *a, struct smq_notes *notes)
     if (a->fault.code != SMQ_NONE)
         return NULL;
     struct call *call = operations[a->operation].ask(a);
+    call_set_actor(call, a->key, VIA_SMQ);
     notes->operation = (uint8_t)a->operation;
     notes->is_batch = a->is_batch;
     if (call == NULL && a->fault.code != SMQ_NONE && a->fault.code != SMQ_XML &&

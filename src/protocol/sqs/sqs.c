@@ -370,6 +370,7 @@ ask(struct http_exchange *x)
         if (asked.call == NULL)
             answer_for(x, a.queue, NULL);
     }
+    call_set_actor(asked.call, a.signer.key, VIA_SQS);
     bytes_fini(&a.more);
     return asked.call;
 }

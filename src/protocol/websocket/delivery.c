@@ -124,6 +124,12 @@ notice_format(const struct notice *notice, struct bytes *out)
 void
 push_format(const struct push *push, struct bytes *out)
 {
+    if (push->event.size > 0) {
+        bytes_put_text(out, "{\"cmd\":\"notices\",\"events\":[");
+        bytes_put(out, push->event.data, push->event.size);
+        bytes_put_text(out, "]}");
+        return;
+    }
     bytes_put_text(out, "{\"cmd\":\"getlivestats\",\"csv\":\"");
     for (size_t i = 0; i < STATS_COLUMNS; i++) {
         if (i > 0)

@@ -40,6 +40,9 @@ expected_reply(const struct stream *s, const struct request *r)
     case ADMIN_GETUSAGE:
     case ADMIN_REMOTE:
         return REPLY_DAY;
+    case ADMIN_AUDIT:
+    case ADMIN_NOTICES:
+        return EVENTS_PAGE_BYTES;
     case ADMIN_GETLIVESTATS:
     case ADMIN_ADDMSG:
     case ADMIN_DELMSG:

@@ -332,6 +332,10 @@ reply_format(const struct request *request,
     case REPLY_RESULT:
         put_result(&request->admin->remote, out);
         break;
+    case REPLY_MEMBERS:
+        bytes_put_text(out, SUCCESS ",");
+        bytes_put(out, request->admin->members.data, request->admin->members.size);
+        break;
     case REPLY_STORY:
         put_story(reply->story, out);
         break;

@@ -155,6 +155,57 @@ read_setcfg(struct request_parser *p, struct request *r, uint16_t *code)
     return true;
 }
 
+/* False: it is there, and no whole number from 0 on. */
+static bool
+read_optional(const struct request_parser *p, const char *name, uint64_t *value)
+{
+    const struct json_member *m = json_find(&p->object, name);
+    int64_t whole = 0;
+    if (m == NULL)
+        return true;
+    if (m->type != JSON_NUMBER || json_whole(m->value, &whole) != ST_OK || whole < 0)
+        return false;
+    *value = (uint64_t)whole;
+    return true;
+}
+
+static bool
+read_event_filter(struct request_parser *p, struct event_query *query)
+{
+    const struct json_member *m = json_find(&p->object, "name");
+    struct slice name;
+    if (m != NULL) {
+        if (!field_text(p, m, sizeof query->name, &name) || name.size == 0)
+            return false;
+        query->name_size = (uint8_t)name.size;
+        memcpy(query->name, name.data, name.size);
+    }
+    return read_optional(p, "from_ms", &query->from_ms) &&
+           read_optional(p, "to_ms", &query->to_ms);
+}
+
+static bool
+read_events(struct request_parser *p, struct request *r, uint16_t *code)
+{
+    struct admin_fields *f = r->admin;
+    struct event_query *query = &f->events;
+    const struct json_member *count = json_find(&p->object, "count");
+    const struct json_member *subscribe = json_find(&p->object, "subscribe");
+    f->has_subscribe = subscribe != NULL;
+    query->list = f->command == ADMIN_AUDIT ? EVENTS_AUDIT : EVENTS_NOTICES;
+    query->count = EVENTS_PAGE_COUNT;
+    query->after = f->has_subscribe ? UINT64_MAX : 0;
+    if (!read_event_filter(p, query) || !read_optional(p, "after", &query->after) ||
+        (count != NULL && !field_whole(count, 1, EVENTS_PAGE_COUNT, &query->count)))
+        code_add(code, FAILURE_EVENT_QUERY);
+    /* Pushes pass no filter. */
+    bool is_filtered = (query->name_size | query->from_ms | query->to_ms) != 0;
+    if (f->has_subscribe &&
+        (f->command == ADMIN_AUDIT || is_filtered || !field_bool(subscribe, &f->flag)))
+        code_add(code, FAILURE_EVENT_QUERY);
+    return true;
+}
+
 static const struct command {
     const char *name;
     read_command_cb *read_cb;
@@ -175,6 +226,8 @@ static const struct command {
     [ADMIN_REDRIVE] = {"redrive", request_read_redrive},
     [ADMIN_PURGE] = {"purge", request_read_purge},
     [ADMIN_HISTORY] = {"history", read_message},
+    [ADMIN_AUDIT] = {"audit", read_events},
+    [ADMIN_NOTICES] = {"notices", read_events},
     [ADMIN_REMOTE] = {NULL, read_nothing},
 };
 

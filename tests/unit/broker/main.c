@@ -9,6 +9,7 @@ main(void)
 {
     SRunner *runner = srunner_create(suite_parcel());
     srunner_add_suite(runner, suite_access());
+    srunner_add_suite(runner, suite_audit());
     srunner_add_suite(runner, suite_call());
     srunner_add_suite(runner, suite_clock());
     srunner_add_suite(runner, suite_batch());

@@ -311,6 +311,12 @@ rig_sample(enum record_type type)
         record.level = HF_LEVEL_NOW;
     } else if (type == RECORD_ACCESS_SET || type == RECORD_ACCESS_DELETE) {
         fill_sample_access(&record.access);
+    } else if (type == RECORD_EVENT) {
+        record.event = (struct record_event){.at_ms = 1796000000123u,
+                                             .action = EVENT_DEAD_LETTERS,
+                                             .queue = 1,
+                                             .name = slice_from_text("orders"),
+                                             .details = slice_from_text("\"count\":1")};
     } else if (type == RECORD_QUEUE_CREATE) {
         record.create.name = slice_from_text("orders");
         record.create.tier = TIER_DEV;

@@ -1,0 +1,391 @@
+/* Audit: what each event says. The details are made here and nowhere else, so this file
+ * shows that none has a body, a password or a secret. */
+#include "broker/audit.h"
+
+#include "base/json.h"
+#include "base/text.h"
+#include "broker/events.h"
+#include "broker/inside.h"
+#include "queue/access.h"
+#include "queue/events.h"
+#include "queue/level.h"
+#include "queue/run.h"
+#include "queue/subscription.h"
+#include "queue/sweep.h"
+#include "queue/topic.h"
+
+#include <assert.h>
+#include <string.h>
+
+/* An event that is being made. */
+struct draft {
+    struct record_event fields;
+    struct bytes details;
+    struct json_writer w;
+};
+
+void
+broker_set_actor(struct broker *b, const struct actor *actor)
+{
+    if (actor != NULL)
+        b->actor = *actor;
+    else
+        actor_set(&b->actor, ACTOR_CLUSTER, VIA_NONE, slice_of(NULL, 0));
+}
+
+bool
+audit_is_on(const struct broker *b)
+{
+    return b->state->level >= HF_LEVEL_TOPICS;
+}
+
+/* q may be NULL. What is done to a NAME.dlq is its subscription's, and seen with that. */
+static void
+begin(const struct broker *b,
+      struct draft *d,
+      enum event_action action,
+      const struct queue *q)
+{
+    *d = (struct draft){.fields.at_ms = b->clock.time_ms};
+    d->fields.action = (uint8_t)action;
+    d->fields.actor_kind = b->actor.kind;
+    d->fields.via = b->actor.via;
+    d->fields.actor = slice_of(b->actor.name, b->actor.name_size);
+    json_write_begin(&d->w, &d->details);
+    if (q == NULL)
+        return;
+    const struct queue *owner = subscription_of_dlq(b->state, q);
+    if (owner != NULL && events_action_is_in(action, EVENTS_AUDIT)) {
+        json_put_string(&d->w, "queue", q->name);
+        q = owner;
+    }
+    d->fields.queue = q->number;
+    d->fields.name = slice_from_text(q->name);
+    if (q->subscription != NULL) {
+        d->fields.topic = q->subscription->topic->number;
+        d->fields.topic_name = slice_from_text(q->subscription->topic->name);
+    }
+}
+
+static void
+finish(struct broker *b, struct draft *d)
+{
+    if (audit_is_on(b)) {
+        struct record record;
+        record.type = RECORD_EVENT;
+        record.queue = 0;
+        record.event = d->fields;
+        record.event.details = slice_of(d->details.data, d->details.size);
+        assert(batch_flight(&b->batches, batch_open_number(b))->is_sync);
+        batch_add(b, NULL, &record); /* first: it may borrow from an event that goes */
+        b->event_totals.dropped += events_add(b->state, &record.event);
+        b->event_totals.added[d->fields.action]++;
+        events_push(b, events_newest(b->state));
+    }
+    bytes_fini(&d->details);
+}
+
+static void
+put_unless_zero(struct draft *d, const char *name, uint64_t value)
+{
+    if (value != 0)
+        json_put_u64(&d->w, name, value);
+}
+
+/* --- Keys, queues, settings --- */
+
+static void
+put_setting(const struct broker *b, struct draft *d, enum setting_id id, uint64_t value)
+{
+    const char *name = setting_info(id)->name;
+    if (id == SETTING_DEAD_LETTERS_TO) {
+        const struct queue *target = state_queue(b->state, (uint32_t)value);
+        json_put_string(&d->w, name, target == NULL ? "" : target->name);
+    } else if (setting_word(id, value).size > 0) {
+        json_put_text(&d->w, name, setting_word(id, value));
+    } else {
+        json_put_u64(&d->w, name, value);
+    }
+}
+
+static void
+put_filter(struct draft *d, const struct filter *filter)
+{
+    json_put_string(&d->w, "kinds", filter->kinds);
+    json_put_string(&d->w, "prefix", filter->prefix);
+}
+
+void
+audit_creation(struct broker *b, const struct queue *q)
+{
+    struct draft d;
+    if (q->subscription != NULL) {
+        begin(b, &d, EVENT_SUBSCRIPTION_CREATE, q);
+        put_filter(&d, &q->subscription->fields.filter);
+        put_unless_zero(&d, "from_ms", q->subscription->fields.from_ms);
+    } else {
+        begin(b, &d, q->topic != NULL ? EVENT_TOPIC_CREATE : EVENT_QUEUE_CREATE, q);
+    }
+    for (enum setting_id id = 0; id < SETTING_COUNT; id++)
+        if (q->settings[id] != b->queue_settings[id])
+            put_setting(b, &d, id, q->settings[id]);
+    finish(b, &d);
+}
+
+void
+audit_subscription(struct broker *b, const struct queue *q, enum event_action action)
+{
+    struct draft d;
+    begin(b, &d, action, q);
+    if (action == EVENT_FILTER)
+        put_filter(&d, &q->subscription->fields.filter);
+    finish(b, &d);
+}
+
+static void
+audit_deletion(struct broker *b, const struct queue *q)
+{
+    struct draft d;
+    if (q->topic != NULL) {
+        begin(b, &d, EVENT_TOPIC_DELETE, q);
+    } else {
+        begin(b, &d,
+              q->subscription != NULL ? EVENT_SUBSCRIPTION_DELETE : EVENT_QUEUE_DELETE,
+              q);
+        json_put_u64(&d.w, "messages", q->counts.messages);
+    }
+    finish(b, &d);
+}
+
+/* Of a setting that is named twice the last value counts, and only that is told. */
+static void
+audit_settings(struct broker *b,
+               const struct queue *q,
+               const struct record_settings_set *set)
+{
+    struct draft d;
+    begin(b, &d, EVENT_SETTINGS, q);
+    for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
+        uint32_t count = set->count;
+        while (count > 0 && set->items[count - 1].id != id)
+            count--;
+        if (count > 0)
+            put_setting(b, &d, id, set->items[count - 1].value);
+    }
+    finish(b, &d);
+}
+
+static void
+audit_login(struct broker *b, const struct queue *q, const struct record_login_set *set)
+{
+    static const char *const roles[ROLE_COUNT] = {"publisher", "subscriber", "admin"};
+    struct draft d;
+    begin(b, &d, EVENT_LOGIN, q);
+    json_put_string(&d.w, "role", roles[set->role]);
+    put_unless_zero(&d, "old_until_ms", set->keep_until_ms);
+    finish(b, &d);
+}
+
+static void
+audit_key(struct broker *b, const struct record_access *key, bool is_deleted)
+{
+    struct draft d;
+    if (is_deleted) {
+        begin(b, &d, EVENT_KEY_DELETE, NULL);
+    } else {
+        bool is_new = access_find(b->state, key->id) == NULL;
+        begin(b, &d, is_new ? EVENT_KEY_CREATE : EVENT_KEY_ROTATE, NULL);
+        json_put_text(&d.w, "allow", key->rules);
+        put_unless_zero(&d, "old_until_ms", key->until_ms);
+    }
+    d.fields.name = key->id;
+    finish(b, &d);
+}
+
+void
+audit_record(struct broker *b, const struct record *record)
+{
+    const struct queue *q = state_queue(b->state, record->queue);
+    if (record->type == RECORD_QUEUE_DELETE)
+        audit_deletion(b, q);
+    else if (record->type == RECORD_SETTINGS_SET)
+        audit_settings(b, q, &record->settings);
+    else if (record->type == RECORD_LOGIN_SET)
+        audit_login(b, q, &record->login);
+    else if (record->type == RECORD_ACCESS_SET || record->type == RECORD_ACCESS_DELETE)
+        audit_key(b, &record->access, record->type == RECORD_ACCESS_DELETE);
+}
+
+void
+audit_level(struct broker *b)
+{
+    struct draft d;
+    begin(b, &d, EVENT_LEVEL, NULL);
+    json_put_u64(&d.w, "level", b->state->level);
+    finish(b, &d);
+}
+
+/* --- Messages --- */
+
+static void
+put_choice(struct draft *d, struct slice key, uint8_t reasons)
+{
+    static const char *const names[DEAD_REASONS] = {NULL, "nack", "moved", "damaged",
+                                                    "attempts"};
+    if (key.size > 0 && utf8_is_valid(key))
+        json_put_text(&d->w, "key", key);
+    if (reasons == 0)
+        return;
+    json_array_begin(&d->w, "reasons");
+    for (unsigned reason = DEAD_NACK; reason < DEAD_REASONS; reason++)
+        if ((reasons & 1u << reason) != 0)
+            json_put_string(&d->w, NULL, names[reason]);
+    json_array_end(&d->w);
+}
+
+void
+audit_sweep(struct broker *b,
+            const struct queue *q,
+            const struct record_sweep *sweep,
+            uint32_t count)
+{
+    struct draft d;
+    enum event_action purge =
+        sweep->places == SWEEP_DEAD ? EVENT_DLQ_PURGE : EVENT_PURGE;
+    begin(b, &d, sweep->is_redrive ? EVENT_REDRIVE : purge, q);
+    json_put_u64(&d.w, "count", count);
+    put_choice(&d, sweep->key, sweep->reasons);
+    put_unless_zero(&d, "to_ms", sweep->before_ms);
+    finish(b, &d);
+}
+
+/* The details end with the run's id so far, and those of its start begin alike. The
+ * cluster stays the actor when that event is gone. */
+static void
+take_starter(const struct state *s, struct draft *d, uint64_t started_ms)
+{
+    const struct kept_event *e = events_newest(s);
+    for (; e != NULL && e->fields.at_ms >= started_ms; e = events_prev(e)) {
+        if (e->fields.action == EVENT_RUN_START &&
+            e->fields.details.size > d->details.size &&
+            memcmp(e->fields.details.data, d->details.data, d->details.size) == 0) {
+            d->fields.actor_kind = e->fields.actor_kind;
+            d->fields.via = e->fields.via;
+            d->fields.actor = e->fields.actor;
+            return;
+        }
+    }
+}
+
+void
+audit_run(struct broker *b, const struct queue *q, const struct queue_run *run)
+{
+    static const char *const kinds[] = {"redrive", "move", "replay"};
+    static const char *const states[] = {"running", "finished", "cancelled", "failed"};
+    bool has_ended = run->state != RUN_RUNNING;
+    char id[UUID_TEXT_SIZE + 1] = "";
+    struct draft d;
+    if (run->kind == RUN_DRY_REPLAY)
+        return;
+    begin(b, &d, has_ended ? EVENT_RUN_END : EVENT_RUN_START, q);
+    uuid_format(&run->id, id);
+    json_put_string(&d.w, "run", id);
+    if (has_ended && b->actor.kind == ACTOR_CLUSTER)
+        take_starter(b->state, &d, run->started_ms);
+    json_put_string(&d.w, "kind", kinds[run->kind]);
+    if (has_ended) {
+        json_put_string(&d.w, "state", states[run->state]);
+        json_put_u64(&d.w, "moved", run->moved);
+    }
+    json_put_u64(&d.w, "total", run->total);
+    put_unless_zero(&d, "from_ms", run->from_ms);
+    json_put_u64(&d.w, "to_ms", run->before_ms);
+    put_unless_zero(&d, "rate", run->rate);
+    put_choice(&d, slice_of(run->key, run->key_size), run->reasons);
+    if (run->target != 0)
+        json_put_string(&d.w, "target", run->target_name);
+    if (run->state == RUN_FAILED)
+        json_put_string(&d.w, "failure", failure_text(run->failure));
+    finish(b, &d);
+}
+
+/* --- What nobody has asked for --- */
+
+void
+audit_shed(struct broker *b)
+{
+    broker_set_actor(b, NULL);
+    LIST_FOREACH (node, &b->state->queues) {
+        struct part *part = part_of(CONTAINER_OF(node, struct queue, in_state));
+        struct draft d;
+        if (part->shed_bytes == 0)
+            continue;
+        begin(b, &d, EVENT_SHED, part->queue);
+        json_put_u64(&d.w, "bytes", part->shed_bytes);
+        json_put_u64(&d.w, "since_ms", part->queue->topic->since_ms);
+        finish(b, &d);
+        part->shed_bytes = 0;
+    }
+}
+
+/* When so many are to be told, after a notice at that time. */
+static uint64_t
+due_ms(const struct queue *q, uint64_t untold, uint64_t noticed_ms)
+{
+    return untold == 0 ? UINT64_MAX
+                       : noticed_ms + 1000 * q->settings[SETTING_NOTICE_SECS];
+}
+
+static uint64_t
+missed_since(const struct queue *q)
+{
+    return q->subscription == NULL ? 0
+                                   : q->subscription->fields.missed - q->noticed.missed;
+}
+
+void
+notices_schedule(struct broker *b, struct part *part)
+{
+    const struct queue *q = part->queue;
+    uint64_t dead_ms = due_ms(q, q->noticed.dead_since, q->noticed.dead_ms);
+    uint64_t missed_ms = due_ms(q, missed_since(q), q->noticed.missed_ms);
+    uint64_t at_ms = dead_ms < missed_ms ? dead_ms : missed_ms;
+    struct timer *timer = &part->timers[TIMER_NOTICE];
+    /* One that is due would be put off by a millisecond with each death. */
+    bool is_due = heap_is_linked(&timer->node) && timer->node.at <= b->clock.time_ms;
+    if (at_ms != UINT64_MAX && !is_due)
+        timer_set(b, timer, at_ms);
+}
+
+static void
+tell_growth(struct broker *b,
+            const struct queue *q,
+            enum event_action action,
+            uint64_t count,
+            uint64_t total)
+{
+    struct draft d;
+    batch_begin(b, true);
+    begin(b, &d, action, q);
+    json_put_u64(&d.w, "count", count);
+    json_put_u64(&d.w, "total", total);
+    finish(b, &d);
+}
+
+void
+notices_tell(struct broker *b, struct part *part)
+{
+    const struct queue *q = part->queue;
+    if (b->notices++ >= TURN_NOTICES) {
+        timer_set(b, &part->timers[TIMER_NOTICE],
+                  b->clock.time_ms + b->notices / TURN_NOTICES);
+        return;
+    }
+    if (due_ms(q, q->noticed.dead_since, q->noticed.dead_ms) <= b->clock.time_ms)
+        tell_growth(b, q, EVENT_DEAD_LETTERS, q->noticed.dead_since,
+                    queue_dead_letters(b->state, q));
+    if (due_ms(q, missed_since(q), q->noticed.missed_ms) <= b->clock.time_ms)
+        tell_growth(b, q, EVENT_MISSED, missed_since(q),
+                    q->subscription->fields.missed);
+    notices_schedule(b, part);
+}

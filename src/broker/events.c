@@ -1,0 +1,190 @@
+/* Events, as they are read. A listener begins with the page that reaches the newest event,
+ * in the same decision: so no notice falls between its pages and its pushes. */
+#include "broker/events.h"
+
+#include "base/mem.h"
+#include "broker/effects.h"
+#include "broker/inside.h"
+#include "broker/rights.h"
+#include "queue/events.h"
+#include "queue/level.h"
+
+#include <assert.h>
+
+#define PAGE_LOOKED 4096 /* events that one page passes over at most */
+
+enum sight {
+    SEES_NOTHING,
+    SEES_NO_ACTOR,
+    SEES_ALL,
+};
+
+static bool
+may_inspect(const struct viewer *viewer, uint32_t queue, struct slice name)
+{
+    if (viewer->key == NULL)
+        return queue != 0 && viewer->queue == queue;
+    if (queue == 0) /* only the pattern * fits the empty name */
+        return (access_rights(viewer->key, slice_of(NULL, 0)) & ACCESS_ADMIN) != 0;
+    return (access_rights(viewer->key, name) & ACCESS_TO_SEE) != 0;
+}
+
+static enum sight
+sight_of(const struct viewer *viewer, const struct record_event *f)
+{
+    bool is_run = f->action == EVENT_RUN_START || f->action == EVENT_RUN_END;
+    if (viewer->is_operator || may_inspect(viewer, f->queue, f->name))
+        return SEES_ALL;
+    if (is_run && f->topic != 0 && may_inspect(viewer, f->topic, f->topic_name))
+        return SEES_NO_ACTOR;
+    return SEES_NOTHING;
+}
+
+static void
+put_unless_empty(struct json_writer *w, const char *key, struct slice text)
+{
+    if (text.size > 0)
+        json_put_text(w, key, text);
+}
+
+static void
+put_event(struct json_writer *w, const struct kept_event *e, enum sight sight)
+{
+    static const char *const kinds[ACTOR_KINDS] = {"cluster", "user", "login", "key",
+                                                   "anonymous"};
+    static const char *const vias[VIA_COUNT] = {"",    "control", "wss",
+                                                "sqs", "smq",     "amqp"};
+    const struct record_event *f = &e->fields;
+    json_object_begin(w, NULL);
+    json_put_u64(w, "number", e->number);
+    json_put_u64(w, "at_ms", f->at_ms);
+    json_put_string(w, "action", events_action_name(f->action));
+    put_unless_empty(w, "name", f->name);
+    put_unless_empty(w, "topic", f->topic_name);
+    if (sight == SEES_ALL) {
+        json_put_string(w, "by", kinds[f->actor_kind]);
+        put_unless_empty(w, "who", f->actor);
+        put_unless_empty(w, "via", slice_from_text(vias[f->via]));
+        if (events_dropped_before(e) > 0)
+            json_put_u64(w, "dropped_before", events_dropped_before(e));
+    }
+    json_object_begin(w, "details");
+    json_put_raw(w, NULL, f->details);
+    json_object_end(w);
+    json_object_end(w);
+}
+
+static bool
+fits(const struct event_query *query, const struct record_event *f, uint64_t now_ms)
+{
+    struct slice name = slice_of(query->name, query->name_size);
+    return events_action_is_in(f->action, query->list) &&
+           f->at_ms + EVENTS_KEEP_MS > now_ms && f->at_ms >= query->from_ms &&
+           (query->to_ms == 0 || f->at_ms < query->to_ms) &&
+           (name.size == 0 || slice_equal(name, f->name) ||
+            slice_equal(name, f->topic_name));
+}
+
+bool
+broker_read_events(const struct broker *b,
+                   const struct event_query *query,
+                   const struct viewer *viewer,
+                   struct json_writer *w)
+{
+    assert(b->is_leading && query->count > 0);
+    const struct kept_event *e = events_after(b->state, query->after);
+    const struct kept_event *last = events_newest(b->state);
+    size_t full_size = w->out->size + EVENTS_PAGE_BYTES;
+    uint32_t count = 0;
+    json_array_begin(w, "events");
+    for (int looked = 0; e != NULL && looked < PAGE_LOOKED; looked++) {
+        enum sight sight = fits(query, &e->fields, b->clock.time_ms)
+                               ? sight_of(viewer, &e->fields)
+                               : SEES_NOTHING;
+        if (sight != SEES_NOTHING) {
+            if (count++ == query->count || w->out->size >= full_size)
+                break;
+            put_event(w, e, sight);
+        }
+        last = e;
+        e = events_next(e);
+    }
+    json_array_end(w);
+    json_put_u64(w, "last", last == NULL ? 0 : last->number);
+    json_put_bool(w, "more", e != NULL);
+    return e != NULL;
+}
+
+const struct event_totals *
+broker_event_totals(const struct broker *b)
+{
+    return &b->event_totals;
+}
+
+/* --- Administrators --- */
+
+/* A login goes by the number of its queue: an earlier one of that name was somebody else's. */
+static struct viewer
+viewer_of(const struct broker *b, const struct client *c, struct access_key *room)
+{
+    if (c->key_login == NULL)
+        return (struct viewer){.queue = c->part->queue->number};
+    rights_of(b, c, room);
+    return (struct viewer){.key = room};
+}
+
+static bool
+may_listen(const struct broker *b, const struct client *c)
+{
+    uint32_t all = 0;
+    uint32_t here = 0;
+    LIST_FOREACH (node, &b->listeners) {
+        all++;
+        here += CONTAINER_OF(node, struct client, in_listeners)->part == c->part;
+    }
+    return all < EVENTS_LISTENERS && here < EVENTS_QUEUE_LISTENERS;
+}
+
+unsigned
+events_answer(struct broker *b, struct client *c, struct request *r)
+{
+    const struct admin_fields *fields = r->admin;
+    bool wants_pushes = fields->has_subscribe && fields->flag;
+    struct access_key key;
+    struct viewer viewer = viewer_of(b, c, &key);
+    struct json_writer w;
+    if (b->state->level < HF_LEVEL_TOPICS)
+        return FAILURE_LEVEL;
+    if (fields->has_subscribe && list_is_linked(&c->in_listeners))
+        list_remove(&c->in_listeners);
+    if (wants_pushes && !may_listen(b, c))
+        return FAILURE_LISTENERS;
+    r->reply.shape = REPLY_MEMBERS;
+    json_write_begin(&w, &r->admin->members);
+    bool has_more = broker_read_events(b, &fields->events, &viewer, &w);
+    if (wants_pushes && !has_more)
+        list_push_back(&b->listeners, &c->in_listeners);
+    return 0;
+}
+
+void
+events_push(struct broker *b, const struct kept_event *e)
+{
+    if (!events_action_is_in(e->fields.action, EVENTS_NOTICES))
+        return;
+    LIST_FOREACH (node, &b->listeners) {
+        struct client *c = CONTAINER_OF(node, struct client, in_listeners);
+        struct access_key key;
+        struct viewer viewer = viewer_of(b, c, &key);
+        enum sight sight = sight_of(&viewer, &e->fields);
+        struct json_writer w;
+        if (sight == SEES_NOTHING || c->phase != CLIENT_OPEN)
+            continue;
+        struct push *push = mem_calloc(1, sizeof *push);
+        push->parcel.conn = c->id;
+        push->parcel.kind = PARCEL_PUSH;
+        json_write_begin(&w, &push->event);
+        put_event(&w, e, sight);
+        effect_post(b, c, &push->parcel, batch_open_number(b));
+    }
+}

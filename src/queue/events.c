@@ -1,0 +1,472 @@
+/* Events: one tree by number, and the series, which are derived from it: they are in no
+ * image, and a series is there exactly while it has an event. */
+#include "queue/events.h"
+
+#include "base/mem.h"
+#include "queue/digest.h"
+#include "queue/journal_notes.h"
+#include "queue/level.h"
+#include "queue/subscription.h"
+
+#include <assert.h>
+#include <string.h>
+
+/* Every node must drop the same events: other values, here and in the header, need a new
+ * level. */
+#define OVERHEAD_BYTES 192 /* what an event counts beside its bytes */
+#define AGED_AT_ONCE   64
+
+struct series {
+    struct tree_node in_by_actor;
+    struct tree_node in_by_size;
+    struct list events; /* the oldest first */
+    uint64_t size_bytes;
+};
+
+struct events {
+    struct tree all;
+    struct tree by_actor; /* series */
+    struct tree by_size[ACTOR_KINDS];
+    uint64_t size_bytes[ACTOR_KINDS];
+    uint64_t digest; /* the sum over all events */
+};
+
+static const struct {
+    const char *name;
+    unsigned lists;
+} ACTIONS[] = {
+#define X(constant, name, lists) {name, lists},
+    EVENT_ACTIONS(X)
+#undef X
+};
+
+const char *
+events_action_name(enum event_action action)
+{
+    return ACTIONS[action].name;
+}
+
+bool
+events_action_is_in(enum event_action action, enum events_list list)
+{
+    return (ACTIONS[action].lists & list) != 0;
+}
+
+/* --- Orders --- */
+
+static struct kept_event *
+event_of(const struct tree_node *node)
+{
+    return node == NULL ? NULL : CONTAINER_OF(node, struct kept_event, in_all);
+}
+
+static struct kept_event *
+oldest_of(const struct series *series)
+{
+    return CONTAINER_OF(series->events.head.next, struct kept_event, in_series);
+}
+
+static int
+compare_u64(uint64_t a, uint64_t b)
+{
+    return (a > b) - (a < b);
+}
+
+static int
+compare_number_key(const void *key, const struct tree_node *node)
+{
+    return compare_u64(*(const uint64_t *)key, event_of(node)->number);
+}
+
+static int
+compare_numbers(const struct tree_node *a, const struct tree_node *b)
+{
+    return compare_number_key(&event_of(a)->number, b);
+}
+
+static const struct record_event *
+key_of(const struct tree_node *node)
+{
+    return &oldest_of(CONTAINER_OF(node, struct series, in_by_actor))->fields;
+}
+
+static int
+compare_actor_key(const void *key, const struct tree_node *node)
+{
+    const struct record_event *a = key;
+    const struct record_event *b = key_of(node);
+    if (a->actor_kind != b->actor_kind)
+        return a->actor_kind - b->actor_kind;
+    return a->action != b->action ? a->action - b->action
+                                  : slice_compare(a->actor, b->actor);
+}
+
+static int
+compare_actors(const struct tree_node *a, const struct tree_node *b)
+{
+    return compare_actor_key(key_of(a), b);
+}
+
+/* The largest first; of equal ones, that with the oldest event. */
+static int
+compare_sizes(const struct tree_node *a, const struct tree_node *b)
+{
+    const struct series *x = CONTAINER_OF(a, struct series, in_by_size);
+    const struct series *y = CONTAINER_OF(b, struct series, in_by_size);
+    if (x->size_bytes != y->size_bytes)
+        return compare_u64(y->size_bytes, x->size_bytes);
+    return compare_u64(oldest_of(x)->number, oldest_of(y)->number);
+}
+
+/* --- In and out --- */
+
+static struct series *
+find_series(const struct events *events, const struct record_event *fields)
+{
+    struct tree_node *node = tree_find(&events->by_actor, fields, compare_actor_key);
+    return node == NULL ? NULL : CONTAINER_OF(node, struct series, in_by_actor);
+}
+
+static uint64_t
+cost_bytes(const struct kept_event *e)
+{
+    return e->size_bytes + OVERHEAD_BYTES;
+}
+
+static bool
+has_room(const struct events *events, const struct kept_event *e)
+{
+    return events->size_bytes[e->fields.actor_kind] + cost_bytes(e) <=
+           EVENTS_ROOM_BYTES;
+}
+
+static uint64_t
+digest_event(const struct kept_event *e)
+{
+    return digest_mix_bytes(DIGEST_SEED, slice_of(e->bytes, e->size_bytes));
+}
+
+/* It is newer than all of its series, or older than all. */
+static void
+place(struct events *events, struct kept_event *e)
+{
+    struct tree *by_size = &events->by_size[e->fields.actor_kind];
+    struct series *series = find_series(events, &e->fields);
+    if (series == NULL) {
+        series = mem_calloc(1, sizeof *series);
+        list_init(&series->events);
+        list_push_back(&series->events, &e->in_series);
+        tree_insert(&events->by_actor, &series->in_by_actor);
+    } else {
+        tree_remove(by_size, &series->in_by_size);
+        if (e->number < oldest_of(series)->number)
+            list_push_front(&series->events, &e->in_series);
+        else
+            list_push_back(&series->events, &e->in_series);
+    }
+    e->series = series;
+    series->size_bytes += cost_bytes(e);
+    tree_insert(by_size, &series->in_by_size);
+    tree_insert(&events->all, &e->in_all);
+    events->size_bytes[e->fields.actor_kind] += cost_bytes(e);
+    events->digest += digest_event(e);
+}
+
+static void
+unplace(struct events *events, struct kept_event *e)
+{
+    struct tree *by_size = &events->by_size[e->fields.actor_kind];
+    struct series *series = e->series;
+    events->digest -= digest_event(e);
+    events->size_bytes[e->fields.actor_kind] -= cost_bytes(e);
+    tree_remove(&events->all, &e->in_all);
+    tree_remove(by_size, &series->in_by_size);
+    list_remove(&e->in_series);
+    series->size_bytes -= cost_bytes(e);
+    if (series->size_bytes > 0) {
+        tree_insert(by_size, &series->in_by_size);
+        return;
+    }
+    tree_remove(&events->by_actor, &series->in_by_actor);
+    mem_free(series);
+}
+
+/* NULL: the bytes are no event. */
+static struct kept_event *
+kept_new(struct slice frame)
+{
+    struct kept_event *e = mem_calloc(1, sizeof *e + frame.size);
+    e->size_bytes = (uint32_t)frame.size;
+    if (frame.size > 0)
+        memcpy(e->bytes, frame.data, frame.size);
+    struct reader r = reader_of(slice_of(e->bytes, frame.size));
+    e->number = read_u64(&r);
+    e->ordinal = read_u64(&r);
+    events_decode(&r, &e->fields);
+    if (reader_done(&r))
+        return e;
+    mem_free(e);
+    return NULL;
+}
+
+struct events *
+events_new(void)
+{
+    struct events *events = mem_calloc(1, sizeof *events);
+    tree_init(&events->all, compare_numbers);
+    tree_init(&events->by_actor, compare_actors);
+    for (int kind = 0; kind < ACTOR_KINDS; kind++)
+        tree_init(&events->by_size[kind], compare_sizes);
+    return events;
+}
+
+void
+events_free(struct events *events)
+{
+    struct kept_event *e;
+    while ((e = event_of(tree_first(&events->all))) != NULL) {
+        unplace(events, e);
+        mem_free(e);
+    }
+    mem_free(events);
+}
+
+/* --- Look-ups --- */
+
+const struct kept_event *
+events_after(const struct state *s, uint64_t number)
+{
+    return event_of(tree_lower(&s->events->all, &number, true, compare_number_key));
+}
+
+const struct kept_event *
+events_newest(const struct state *s)
+{
+    return event_of(tree_last(&s->events->all));
+}
+
+const struct kept_event *
+events_next(const struct kept_event *e)
+{
+    return event_of(tree_next(&e->in_all));
+}
+
+const struct kept_event *
+events_prev(const struct kept_event *e)
+{
+    return event_of(tree_prev(&e->in_all));
+}
+
+uint64_t
+events_dropped_before(const struct kept_event *e)
+{
+    return e == oldest_of(e->series) ? e->ordinal : 0;
+}
+
+/* --- Verbs --- */
+
+/* The newest event is never dropped but for a newer one, so no number comes twice. */
+static uint64_t
+next_number(const struct state *s)
+{
+    return s->events->all.count == 0 ? 1 : events_newest(s)->number + 1;
+}
+
+static uint64_t
+next_ordinal(const struct series *series)
+{
+    if (series == NULL)
+        return 0;
+    return CONTAINER_OF(series->events.head.prev, struct kept_event, in_series)
+               ->ordinal +
+           1;
+}
+
+static void
+drop(struct state *s, struct kept_event *e)
+{
+    struct note *note = journal_note(s, NOTE_EVENT_GONE);
+    unplace(s->events, e);
+    if (note != NULL)
+        note->event = e;
+    else
+        mem_free(e);
+}
+
+static uint32_t
+make_room(struct state *s, const struct kept_event *e)
+{
+    const struct tree *by_size = &s->events->by_size[e->fields.actor_kind];
+    uint32_t dropped = 0;
+    for (int i = 0; i < AGED_AT_ONCE; i++) {
+        struct kept_event *oldest = event_of(tree_first(&s->events->all));
+        if (oldest == NULL || oldest->fields.at_ms + EVENTS_KEEP_MS > e->fields.at_ms)
+            break;
+        drop(s, oldest);
+    }
+    for (; !has_room(s->events, e); dropped++) /* bound: its cost over OVERHEAD_BYTES */
+        drop(s,
+             oldest_of(CONTAINER_OF(tree_first(by_size), struct series, in_by_size)));
+    return dropped;
+}
+
+/* To be changed. */
+static struct noticed *
+touch_noticed(struct state *s, struct queue *q)
+{
+    struct note *note = journal_note(s, NOTE_NOTICED);
+    if (note != NULL) {
+        note->noticed.queue = q;
+        note->noticed.old = q->noticed;
+    }
+    return &q->noticed;
+}
+
+static void
+settle_noticed(struct state *s, const struct record_event *fields)
+{
+    struct queue *q = state_queue(s, fields->queue);
+    if (q != NULL && fields->action == EVENT_DEAD_LETTERS) {
+        struct noticed *noticed = touch_noticed(s, q);
+        noticed->dead_ms = fields->at_ms;
+        noticed->dead_since = 0;
+    } else if (q != NULL && fields->action == EVENT_MISSED && q->subscription != NULL) {
+        struct noticed *noticed = touch_noticed(s, q);
+        noticed->missed_ms = fields->at_ms;
+        noticed->missed = q->subscription->fields.missed;
+    }
+}
+
+uint32_t
+events_add(struct state *s, const struct record_event *fields)
+{
+    struct bytes frame = {0};
+    assert(s->level >= HF_LEVEL_TOPICS);
+    bytes_put_u64(&frame, next_number(s));
+    bytes_put_u64(&frame, next_ordinal(find_series(s->events, fields)));
+    events_encode(&frame, fields);
+    struct kept_event *e = kept_new(slice_of(frame.data, frame.size));
+    assert(e != NULL && "the leader has made an event that no node can read");
+    bytes_fini(&frame);
+    uint32_t dropped = make_room(s, e);
+    place(s->events, e);
+    struct note *note = journal_note(s, NOTE_EVENT_NEW);
+    if (note != NULL)
+        note->event = e;
+    settle_noticed(s, &e->fields);
+    return dropped;
+}
+
+void
+events_count_death(struct state *s, struct queue *q)
+{
+    if (s->level >= HF_LEVEL_TOPICS)
+        touch_noticed(s, q)->dead_since++;
+}
+
+void
+events_undo(struct state *s, const struct note *note)
+{
+    if (note->kind == NOTE_NOTICED) {
+        note->noticed.queue->noticed = note->noticed.old;
+    } else if (note->kind == NOTE_EVENT_GONE) {
+        place(s->events, note->event);
+    } else {
+        unplace(s->events, note->event);
+        mem_free(note->event);
+    }
+}
+
+/* --- Bytes --- */
+
+void
+events_encode(struct bytes *out, const struct record_event *fields)
+{
+    bytes_put_u64(out, fields->at_ms);
+    bytes_put_u32(out, fields->queue);
+    bytes_put_u32(out, fields->topic);
+    bytes_put_u8(out, fields->action);
+    bytes_put_u8(out, fields->actor_kind);
+    bytes_put_u8(out, fields->via);
+    bytes_put_block(out, fields->actor);
+    bytes_put_block(out, fields->name);
+    bytes_put_block(out, fields->topic_name);
+    bytes_put_block(out, fields->details);
+}
+
+void
+events_decode(struct reader *r, struct record_event *ret_fields)
+{
+    ret_fields->at_ms = read_u64(r);
+    ret_fields->queue = read_u32(r);
+    ret_fields->topic = read_u32(r);
+    ret_fields->action = read_u8(r);
+    ret_fields->actor_kind = read_u8(r);
+    ret_fields->via = read_u8(r);
+    ret_fields->actor = read_block(r, LIMIT_USERNAME_BYTES);
+    ret_fields->name = read_block(r, LIMIT_QUEUE_NAME_BYTES);
+    ret_fields->topic_name = read_block(r, LIMIT_QUEUE_NAME_BYTES);
+    ret_fields->details = read_block(r, EVENT_DETAILS_BYTES);
+    if (ret_fields->at_ms >= RECORD_TIME_LIMIT ||
+        ret_fields->action >= EVENT_ACTION_COUNT ||
+        ret_fields->actor_kind >= ACTOR_KINDS || ret_fields->via >= VIA_COUNT)
+        r->bad = true;
+}
+
+enum status
+image_event_get(struct state *s, struct reader *r)
+{
+    struct kept_event *e = kept_new(read_slice(r, reader_left(r)));
+    if (e == NULL || s->level < HF_LEVEL_TOPICS || e->number < next_number(s) ||
+        e->number >= RECORD_NUMBER_LIMIT || !has_room(s->events, e)) {
+        mem_free(e);
+        return ST_CORRUPT;
+    }
+    place(s->events, e);
+    return ST_OK;
+}
+
+static bool
+is_zero(const struct noticed *n)
+{
+    return (n->dead_ms | n->dead_since | n->missed_ms | n->missed) == 0;
+}
+
+bool
+image_noticed_put(struct bytes *out, const struct noticed *noticed)
+{
+    if (is_zero(noticed))
+        return false;
+    bytes_put_u64(out, noticed->dead_ms);
+    bytes_put_u64(out, noticed->dead_since);
+    bytes_put_u64(out, noticed->missed_ms);
+    bytes_put_u64(out, noticed->missed);
+    return true;
+}
+
+enum status
+image_noticed_get(struct state *s, struct queue *q, struct reader *r)
+{
+    if (q == NULL || s->level < HF_LEVEL_TOPICS || !is_zero(&q->noticed))
+        return ST_CORRUPT;
+    q->noticed.dead_ms = read_u64(r);
+    q->noticed.dead_since = read_u64(r);
+    q->noticed.missed_ms = read_u64(r);
+    q->noticed.missed = read_u64(r);
+    bool are_times = (q->noticed.dead_ms | q->noticed.missed_ms) < RECORD_TIME_LIMIT;
+    return reader_done(r) && are_times ? ST_OK : ST_CORRUPT;
+}
+
+uint64_t
+digest_events(uint64_t h, const struct state *s)
+{
+    if (s->level < HF_LEVEL_TOPICS)
+        return h;
+    LIST_FOREACH (node, &s->queues) {
+        const struct noticed *noticed =
+            &CONTAINER_OF(node, struct queue, in_state)->noticed;
+        h = digest_mix(digest_mix(h, noticed->dead_ms), noticed->dead_since);
+        h = digest_mix(digest_mix(h, noticed->missed_ms), noticed->missed);
+    }
+    return digest_mix(h, s->events->digest);
+}
