@@ -145,3 +145,56 @@ groups:
         annotations:
           summary: Clients are dropped because they read too slowly
           description: Their sessions are saved, and they may resume; look at them or at max-write-queue-bytes.
+
+  - name: holdfast-notices
+    rules:
+      - alert: HoldfastSubscriptionDeadLetters
+        expr: max by (subscription) (holdfast_subscription_dead_letters) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Subscription {{ $labels.subscription }} has {{ $value }} dead letters
+          description: Mend its consumer, then holdfastctl dlq redrive. They go after dlq-retention-secs.
+
+      # Yours: how long may a subscription be full or paused?
+      - alert: HoldfastSubscriptionBehind
+        expr: max by (subscription) (holdfast_subscription_lag_messages) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: Subscription {{ $labels.subscription }} is {{ $value }} messages behind its topic
+          description: It is full or paused. What leaves the archive before it has caught up is lost to it.
+
+      - alert: HoldfastSubscriptionMissed
+        expr: sum(increase(holdfast_notices_total{action="subscription.missed"}[15m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A subscription has missed messages for good
+          description: They left the archive while it was behind. holdfastctl notices says which one, and how many.
+
+      - alert: HoldfastArchiveShed
+        expr: sum(increase(holdfast_notices_total{action="archive.shed"}[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Archives have lost their oldest messages to full disks
+          description: Replays reach less far back than archive-days. holdfastctl notices says how far.
+
+      - alert: HoldfastRunEnded
+        expr: sum(increase(holdfast_notices_total{action="run.end"}[15m])) > 0
+        labels: {severity: info}
+        annotations:
+          summary: A redrive, move or replay has ended
+          description: holdfastctl notices says which one, and how.
+
+      - alert: HoldfastRunFailed
+        expr: sum by (queue) (increase(holdfast_queue_runs_failed_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A redrive, move or replay of {{ $labels.queue }} has failed
+          description: holdfastctl notices says why, and how far it came.
+
+      - alert: HoldfastAuditFlooded
+        expr: sum(increase(holdfast_events_dropped_total[1h])) > 1000
+        labels: {severity: warning}
+        annotations:
+          summary: The audit log and the notices lose old events quickly
+          description: Somebody repeats an action very often. Look for dropped_before in holdfastctl audit and notices.

@@ -13,6 +13,7 @@ src_node_libnode_a_SOURCES = \
 	src/node/metrics.c src/node/metrics.h \
 	src/node/metrics_json.c \
 	src/node/metrics_text.c \
+	src/node/metrics_topics.c \
 	src/node/node.c src/node/node.h \
 	src/node/notify.c src/node/notify.h \
 	src/node/pages.c src/node/pages.h \

@@ -6,6 +6,8 @@
 #include "node/members.h"
 #include "node/node.h"
 #include "queue/run.h"
+#include "queue/subscription.h"
+#include "queue/topic.h"
 #include "queue/waiting.h"
 
 #include <assert.h>
@@ -115,13 +117,40 @@ take_queue(const struct broker *b,
     }
 }
 
+static void
+take_topic(const struct topic *t, struct metrics_queue *to)
+{
+    to->kind = METRICS_TOPIC;
+    to->topic.subscriptions = t->subscription_count;
+    to->topic.archive_bytes = topic_archive_bytes(t);
+    if (t->first < t->count)
+        to->topic.oldest_secs = t->segments[t->first].first_ms / 1000;
+}
+
+static void
+take_subscription(const struct state *s,
+                  const struct subscription *sub,
+                  struct metrics_queue *to)
+{
+    to->kind = METRICS_SUBSCRIPTION;
+    memcpy(to->subscription.topic, sub->topic->name, sizeof to->subscription.topic);
+    to->subscription.lag = subscription_lag(sub);
+    to->subscription.paused = sub->fields.is_paused;
+    to->subscription.missed = sub->fields.missed;
+    to->subscription.dead = queue_dead_letters(s, sub->queue);
+}
+
 /* Where there are many queues, those that nobody has used while this node decided are not
  * told about one by one. */
 static bool
 is_told(const struct state *s, const struct broker *b, const struct queue *q)
 {
     struct queue_live live;
-    if (s->queue_count <= QUEUES_ALL)
+    if (s->queue_count <= QUEUES_ALL || q->topic != NULL)
+        return true;
+    if (q->subscription != NULL &&
+        (q->subscription->fields.is_behind || q->subscription->fields.missed > 0 ||
+         queue_dead_letters(s, q) > 0))
         return true;
     broker_queue_live(b, q, &live);
     return (q->counts.messages | q->counts.saved_sessions | q->totals.received |
@@ -154,11 +183,18 @@ metrics_take(struct node *n)
     for (unsigned code = FAILURE_FIRST; code < FAILURE_END; code++)
         m->refusals[code - FAILURE_FIRST] = broker_refusals(b, code);
     uint64_t now_ms = broker_is_leading(b) ? broker_cluster_time_ms(b) : node_wall_ms();
+    m->events = *broker_event_totals(b);
     m->queues_total = s->queue_count;
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (is_told(s, b, q))
-            take_queue(b, q, now_ms, &m->queues[m->queue_count++]);
+        if (!is_told(s, b, q))
+            continue;
+        struct metrics_queue *to = &m->queues[m->queue_count++];
+        take_queue(b, q, now_ms, to);
+        if (q->topic != NULL)
+            take_topic(q->topic, to);
+        if (q->subscription != NULL)
+            take_subscription(s, q->subscription, to);
     }
     return m;
 }

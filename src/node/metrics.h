@@ -6,6 +6,7 @@
 #ifndef HF_NODE_METRICS_H
 #define HF_NODE_METRICS_H
 
+#include "broker/events.h"
 #include "net/net.h"
 #include "net/ops.h"
 #include "node/memory.h"
@@ -14,6 +15,7 @@
 #include "replica/replica.h"
 
 struct node;
+struct prom;
 
 /* --- what the core thread watches --- */
 
@@ -39,6 +41,12 @@ void watch_turn(struct watch *w, const struct rlog_status *log, uint64_t now_ns)
 
 /* --- the snapshot --- */
 
+enum metrics_kind {
+    METRICS_QUEUE,
+    METRICS_TOPIC,
+    METRICS_SUBSCRIPTION,
+};
+
 struct metrics_queue {
     char name[LIMIT_QUEUE_NAME_BYTES + 1];
     struct queue_counts counts;
@@ -53,6 +61,19 @@ struct metrics_queue {
     uint64_t runs;                       /* that are running */
     uint64_t runs_left;                  /* messages that they may still move */
     uint64_t connections[2][ROLE_COUNT]; /* distribute, copy */
+    enum metrics_kind kind;
+    struct {
+        uint64_t subscriptions;
+        uint64_t archive_bytes;
+        uint64_t oldest_secs;
+    } topic;
+    struct {
+        char topic[LIMIT_QUEUE_NAME_BYTES + 1];
+        uint64_t lag;
+        uint64_t paused;
+        uint64_t missed;
+        uint64_t dead;
+    } subscription;
 };
 
 struct metrics {
@@ -73,6 +94,7 @@ struct metrics {
     int64_t client_certificate_s; /* UNIX time at which it ends */
     int64_t cluster_certificate_s;
     uint64_t refusals[FAILURE_END - FAILURE_FIRST];
+    struct event_totals events;
     uint32_t queues_total;
     uint32_t queue_count; /* of these, as many as are told about */
     struct metrics_queue queues[];
@@ -90,6 +112,8 @@ const char *metrics_not_ready(const struct metrics *m);
 void metrics_text(const struct metrics *m,
                   const struct process_status *process,
                   struct bytes *out);
+/* A part of it. */
+void metrics_put_topics(struct prom *p, const struct metrics *m);
 /* The document of /status. */
 void metrics_json(const struct metrics *m, struct bytes *out);
 

@@ -168,10 +168,10 @@ static const struct queue_family GAUGES[] = {
     {"holdfast_queue_messages_limit", "The setting max-messages.", FIELD(max_messages)},
     {"holdfast_queue_bytes_limit", "The setting max-messages-memory.",
      FIELD(max_bytes)},
-    {"holdfast_queue_runs", "Redrives and moves that are running.", FIELD(runs)},
+    {"holdfast_queue_runs", "Redrives, moves and replays that are running.",
+     FIELD(runs)},
     {"holdfast_queue_runs_remaining_messages",
-     "Messages that running redrives and moves have yet to move, at most.",
-     FIELD(runs_left)},
+     "Messages that runs have yet to move, at most.", FIELD(runs_left)},
 };
 
 static const struct queue_family COUNTERS[] = {
@@ -188,8 +188,8 @@ static const struct queue_family COUNTERS[] = {
     {"holdfast_queue_redriven_total",
      "Dead letters put back among the waiting, and messages moved to another queue.",
      FIELD(totals.redriven)},
-    {"holdfast_queue_runs_failed_total", "Redrives and moves that have failed.",
-     FIELD(totals.runs_failed)},
+    {"holdfast_queue_runs_failed_total",
+     "Redrives, moves and replays that have failed.", FIELD(totals.runs_failed)},
     {"holdfast_queue_deleted_total",
      "Messages deleted by administrators, by purges, or after retention-secs.",
      FIELD(totals.deleted)},
@@ -459,6 +459,7 @@ metrics_text(const struct metrics *m,
     put_disk(&p, m);
     put_net(&p, m);
     put_queues(&p, m);
+    metrics_put_topics(&p, m);
     put_certificates(&p, m);
     put_process(&p, process);
     put_memory(&p, m);

@@ -116,12 +116,16 @@ test("a follower has the state, and says so in no gauge of a queue", async () =>
 });
 
 test("alert rules and the dashboard use what is there, and as what it is", async () => {
+  cluster.ctl(leader.id, "topic", "create", "news");
+  cluster.ctl(leader.id, "subscription", "create", "cms", "--topic", "news");
   const all = new Map();
   for (const node of cluster.info.nodes)
     for (const [name, family] of await scrape(node)) {
       if (!all.has(name)) all.set(name, family);
       else all.get(name).samples.push(...family.samples);
     }
+  cluster.ctl(leader.id, "subscription", "delete", "cms", "--yes");
+  cluster.ctl(leader.id, "topic", "delete", "news", "--yes");
   const found = expressions(root);
   assert.ok(found.length > 50);
   assert.deepEqual(found.flatMap(({ where, expr }) => faults(expr, all).map((fault) => `${where}: ${fault}`)), []);
