@@ -24,6 +24,8 @@ static const struct ctl_noun NOUNS[] = {
     {"msg", "messages of a queue"},
     {"dlq", "the dead letter queue"},
     {"run", "redrives, moves and replays that the cluster works on"},
+    {"audit", "who changed what"},
+    {"notices", "dead letters, ends of runs, what archives have lost"},
     {"session", "subscribers' sessions, connected and saved"},
     {"login", "the logins of a queue"},
     {"key", "access keys, for the pull API"},
@@ -206,6 +208,16 @@ static const struct ctl_command COMMANDS[] = {
      .right = RIGHT_BY_NAME, .help = "show its progress until it ends", .run_cb = ctl_run_watch},
     {.noun = "run", .verb = "cancel", .arguments = "ID", .min_args = 1, .max_args = 1, .ways = ON_SOCKET | ON_WSS,
      .right = RIGHT_BY_NAME, .help = "end a run; what was moved stays moved"},
+
+    {.noun = "audit", .arguments = "[NAME]", .max_args = 1, .ways = ON_SOCKET | ON_WSS, .right = RIGHT_ADMIN,
+     .options = OPT(FROM) | OPT(TO) | OPT(AFTER) | OPT(COUNT) | OPT(RECONNECT), .is_stream = true,
+     .help = "the audit log, oldest first", .to_help = "only those before this time",
+     .run_cb = ctl_audit, .wss_cb = ctl_audit},
+
+    {.noun = "notices", .arguments = "[NAME]", .max_args = 1, .ways = ON_SOCKET | ON_WSS, .right = RIGHT_ADMIN,
+     .options = OPT(FROM) | OPT(TO) | OPT(AFTER) | OPT(COUNT) | OPT(RECONNECT) | OPT(FOLLOW), .is_stream = true,
+     .help = "the notices, oldest first", .to_help = "only those before this time",
+     .run_cb = ctl_notices, .wss_cb = ctl_notices},
 
     {.noun = "session", .verb = "list", .arguments = "", .ways = ON_SOCKET, .right = RIGHT_NODE,
      .options = OPT(QUEUE), .help = "sessions, since when, and what they hold", .run_cb = ctl_session_list},

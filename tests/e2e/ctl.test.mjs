@@ -196,7 +196,7 @@ function calls() {
   ];
 }
 /** Tested where what they need is there; here only that they fail with one document. */
-const elsewhere = ["cluster replace", "cluster invite", "cert node", "cert client-tls"];
+const elsewhere = ["audit", "notices", "cluster replace", "cluster invite", "cert node", "cert client-tls"];
 
 test("every command prints one document with --json", () => {
   const commands = table();

@@ -44,7 +44,8 @@ ask_node(struct admin *a, struct slice request)
     only.given &= OPT(QUEUE);
     bytes_put_slice(&text, request);
     bytes_put_u8(&text, 0);
-    const char *words[] = {"admin", "ask", (const char *)text.data};
+    const char *words[] = {"admin", a->is_for_events ? "events" : "ask",
+                           (const char *)text.data};
     control_answer_fini(&a->answer);
     enum ctl_exit code = control_ask(&only, 3, words, &a->answer);
     bytes_fini(&text);

@@ -15,6 +15,7 @@ struct admin {
     struct control_answer answer; /* of the node */
     struct slice reply;           /* as it came; borrowed until the next question */
     struct json_object fields;
+    bool is_for_events; /* a node is asked for those of all queues */
 };
 
 enum ctl_exit admin_begin(struct admin *a, const struct options *o) MUST_USE;
@@ -60,6 +61,8 @@ enum ctl_exit ctl_msg_purge_question(const struct options *o,
 enum ctl_exit ctl_dlq_purge_question(const struct options *o,
                                      bool is_wss,
                                      struct bytes *ret_question);
+enum ctl_exit ctl_audit(const struct options *o, int argc, char **argv);
+enum ctl_exit ctl_notices(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_cfg_get(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_cfg_set(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_stats_live(const struct options *o, int argc, char **argv);
