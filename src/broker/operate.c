@@ -14,6 +14,7 @@
 #include "broker/effects.h"
 #include "broker/inside.h"
 #include "broker/part.h"
+#include "broker/runner.h"
 #include "broker/session.h"
 #include "queue/level.h"
 #include "queue/subscription.h"
@@ -179,6 +180,9 @@ broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch)
         return ST_CONFLICT;
     struct queue *dlq = dlq_of(b, q);
     batch_pin(b);
+    runners_cancel(b, part_of(q)); /* so that each run has its end in the audit log */
+    if (dlq != NULL)
+        runners_cancel(b, part_of(dlq));
     delete_queue(b, q);
     if (dlq != NULL)
         delete_queue(b, dlq);

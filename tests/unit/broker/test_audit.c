@@ -200,6 +200,19 @@ START_TEST(A1_a_run_ends_in_the_name_of_who_started_or_cancelled_it)
 }
 END_TEST
 
+START_TEST(A1_a_run_has_an_end_also_when_its_subscription_is_deleted)
+{
+    struct world w;
+    uint64_t batch;
+    begin_subscription(&w);
+    start(&w, "demo", RUN_REPLAY);
+    start(&w, "demo.dlq", RUN_MOVE);
+    ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("demo"), &batch), ST_OK);
+    expect(audit(&w, &OPERATOR), 2, "'run.end','name':'demo'");
+    calls_end(&w);
+}
+END_TEST
+
 START_TEST(A1_all_steps_of_a_purge_are_its_callers_and_expiry_is_nobodys)
 {
     struct world w;
@@ -426,6 +439,7 @@ suite_audit(void)
     tcase_add_test(tc, A1_an_event_is_committed_with_what_it_tells_of_or_not_at_all);
     tcase_add_test(tc, A1_below_its_level_there_is_none);
     tcase_add_test(tc, A1_a_run_ends_in_the_name_of_who_started_or_cancelled_it);
+    tcase_add_test(tc, A1_a_run_has_an_end_also_when_its_subscription_is_deleted);
     tcase_add_test(tc, A1_all_steps_of_a_purge_are_its_callers_and_expiry_is_nobodys);
     tcase_add_test(tc, A1_a_flood_pushes_out_only_its_own_events_of_that_action);
     tcase_add_test(tc, A1_old_events_go_and_their_numbers_do_not_come_again);
