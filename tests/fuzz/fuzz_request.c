@@ -16,8 +16,7 @@
 
 #include <string.h>
 
-#define LOGIN       3
-#define NUMBER_MOST 416
+#define LOGIN 3
 
 static struct request_parser *parser;
 static struct json_object table;
@@ -194,7 +193,7 @@ static void
 check_admin(const struct said *m, const struct request *r)
 {
     const struct admin_fields *f = r->admin;
-    require(f->command <= ADMIN_SETCFG);
+    require(f->command <= ADMIN_REMOTE);
     check_settings(&f->settings);
     require((f->publish.body != NULL) == (f->command == ADMIN_ADDMSG && r->code == 0));
     check_publish(m, &f->publish);
@@ -208,6 +207,8 @@ check_admin(const struct said *m, const struct request *r)
     }
     if (f->command == ADMIN_GETSTATS || f->command == ADMIN_GETUSAGE)
         require(f->has_date && f->day < 8030 * UINT64_C(366));
+    if (f->command == ADMIN_AUDIT || f->command == ADMIN_NOTICES)
+        require(f->events.count >= 1 && f->events.count <= EVENTS_PAGE_COUNT);
     if (f->command == ADMIN_SETCFG)
         require(f->settings.count > 0);
 }
@@ -231,7 +232,7 @@ is_of_role(const struct said *m, enum parcel_kind kind)
 static void
 check_request(const struct said *m, const struct request *r)
 {
-    require(r->code == 0 || (r->code >= 100 && r->code <= NUMBER_MOST));
+    require(r->code == 0 || (r->code >= FAILURE_FIRST && r->code < FAILURE_END));
     require(is_of_role(m, r->parcel.kind) && r->parcel.conn == 1);
     require(utf8_is_valid(slice_of(r->context, r->context_size)));
     if (r->parcel.kind == PARCEL_PUBLISH) {
