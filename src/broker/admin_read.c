@@ -48,6 +48,7 @@ admin_read_message(struct message *m, struct request *r)
         return FAILURE_NO_MEMORY;
     *view = view_of(m);
     view->body = blob_get(m->body);
+    view->death = story_death(m);
     r->reply.shape = REPLY_MESSAGE;
     r->reply.id = m->id;
     r->reply.rows = view;

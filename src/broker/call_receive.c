@@ -7,6 +7,7 @@
 #include "broker/expiry.h"
 #include "broker/inside.h"
 #include "broker/lease.h"
+#include "broker/story.h"
 #include "broker/timer.h"
 #include "queue/waiting.h"
 
@@ -34,6 +35,7 @@ describe(const struct broker *b, const struct message *m, struct call_message *o
         .sequence = uuid7_sequence(&m->id),
         .first_ms = m->given.first_ms,
         .until_ms = m->place == PLACE_LEASED ? m->until_ms : 0,
+        .death = story_death(m),
     };
     if (origin != NULL)
         memcpy(out->origin, origin->name, strlen(origin->name));

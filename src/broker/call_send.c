@@ -55,7 +55,8 @@ take(struct broker *b, struct part *part, struct call *call, unsigned i)
         call->results[i].id = publish_message(b, part, &send->publish, id, &tag);
         call->results[i].until_ms = b->clock.time_ms + delay_ms;
     }
-    call->results[i].sequence = uuid7_sequence(&call->results[i].id);
+    if (part->queue->topic == NULL)
+        call->results[i].sequence = uuid7_sequence(&call->results[i].id);
     return tag;
 }
 

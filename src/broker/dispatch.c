@@ -11,6 +11,7 @@
 #include "broker/expiry.h"
 #include "broker/inside.h"
 #include "broker/settle.h"
+#include "broker/story.h"
 #include "queue/trail.h"
 #include "queue/waiting.h"
 
@@ -82,6 +83,8 @@ delivery_of(const struct client *c, const struct message *m)
     d->has_id = true;
     if (c->is_link || (m->deliveries > 1 && counts_deliveries(m)))
         d->deliveries = m->deliveries;
+    if (m->given.origin != 0)
+        d->death = story_death(m);
     return d;
 }
 

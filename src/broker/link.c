@@ -44,7 +44,10 @@ find_part(struct broker *b, const struct link_fields *link, struct part **ret_pa
     struct slice name = slice_of(link->name, link->name_size);
     if (b->state->level < HF_LEVEL_LINKS)
         return FAILURE_LEVEL;
-    if (state_queue_by_name(b->state, name) == NULL) {
+    const struct queue *found = state_queue_by_name(b->state, name);
+    if (link->is_topic != (found != NULL && found->topic != NULL))
+        return link->is_topic ? FAILURE_NO_TOPIC : FAILURE_TOPIC_ADDRESS;
+    if (found == NULL) {
         broker_set_actor(b, &link->actor);
         unsigned code = link->may_create ? create(b, name) : FAILURE_NO_QUEUE;
         broker_set_actor(b, NULL);

@@ -39,6 +39,18 @@ story_dead_reason(const struct message *m)
     return trail_reason(trail_of_death(m->dead_reason));
 }
 
+struct death
+story_death(const struct message *m)
+{
+    uint64_t at_ms = 0;
+    bool is_dead = m->given.origin != 0 && m->fields.envelope_size > 0;
+    uint8_t reason = is_dead ? trail_death(m, &at_ms) : 0;
+    if (reason == 0)
+        return (struct death){.reason = NULL};
+    return (struct death){trail_reason(trail_of_death(reason)), at_ms,
+                          m->given.deliveries_before};
+}
+
 /* What of its present place the trail does not say: at the first level it says nothing,
  * and who has it first is never noted. */
 static void

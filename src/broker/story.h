@@ -11,5 +11,7 @@ void message_story(const struct message *m,
                    struct message_story *ret_story);
 /* Why a dead letter is one: nack, moved or damaged. */
 const char *story_dead_reason(const struct message *m);
+/* All zero unless it is a message of a topic that waits or is held as a dead letter. */
+struct death story_death(const struct message *m);
 
 #endif

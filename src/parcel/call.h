@@ -80,13 +80,14 @@ struct call_send {
 /* A message as it was received or peeked. Its body is a reference. */
 struct call_message {
     struct call_handle handle;
-    struct blob *body; /* as in struct message: body, key, attributes */
+    struct blob *body; /* as in struct message: body, key, attributes, envelope */
     struct message_fields fields;
     uint32_t deliveries; /* with this one */
     uint64_t sequence;   /* its order in the queue: grows with each message accepted */
     uint64_t first_ms;   /* of its first delivery; 0: there was none (peek) */
     uint64_t until_ms;   /* the lease's deadline */
     char origin[CALL_NAME_BYTES + 1]; /* a dead letter that was moved: where it died */
+    struct death death;
 };
 
 struct call_setting {
@@ -111,7 +112,7 @@ struct call_queue {
 struct call_result {
     uint16_t code; /* of this entry alone */
     struct uuid id;
-    uint64_t sequence;
+    uint64_t sequence; /* 0: it went to a topic */
     uint64_t until_ms; /* SEND: a delay's end; EXTEND: the lease's */
     uint32_t lease;    /* EXTEND with CALL_RENEWS: the new one */
 };

@@ -106,6 +106,9 @@ struct publish_parts {
     struct labels labels;    /* unchecked */
 };
 
+/* Stands for a label that a client gave as something else than text. */
+#define LABEL_BAD slice_of(" ", 1)
+
 /* Copies them into a new publish->body, and sets their sizes. False: no memory. */
 bool publish_set_parts(struct publish_fields *publish,
                        const struct publish_parts *parts) MUST_USE;
@@ -243,6 +246,7 @@ struct link_fields {
     uint8_t name_size; /* 0: this is no link */
     char name[LIMIT_QUEUE_NAME_BYTES];
     struct actor actor;
+    bool is_topic;   /* the client takes it for one */
     bool may_create; /* the queue, if it is not there */
     bool is_taking;  /* a subscriber's messages are gone when they are given */
 };
@@ -293,6 +297,7 @@ struct message_view {
     const char *dead_reason; /* of dead letters in lists; static */
     struct blob *dead_text;  /* what their last holder said; a reference, or NULL */
     uint64_t dead_ms;
+    struct death death; /* REPLY_MESSAGE */
 };
 
 struct history_view {
@@ -376,6 +381,7 @@ struct delivery {
     /* What the account of unsent bytes is charged: the blob's size + 128. The network
      * thread reports the same number as sent when the frame is handed to TLS. */
     uint32_t charge_bytes;
+    struct death death;
 };
 
 struct notice {

@@ -14,6 +14,13 @@ struct story_event {
     const char *reason;
 };
 
+/* How a message of a topic came to be a dead letter. */
+struct death {
+    const char *reason; /* static: attempts, nack or moved. NULL: it is none */
+    uint64_t at_ms;
+    uint32_t deliveries; /* until then */
+};
+
 struct message_story {
     struct uuid id;
     const char *place;       /* waiting, delayed, held, dead */

@@ -84,12 +84,21 @@ make_room(struct message *m)
     return t;
 }
 
+static bool
+is_reading_of_dead(const struct message *m, uint8_t kind)
+{
+    return m->given.origin != 0 && m->fields.envelope_size > 0 &&
+           (kind == TRAIL_HELD || strcmp(trail_name(kind), "returned") == 0);
+}
+
 void
 trail_add(struct state *s, struct message *m, const struct trail_event *event)
 {
     if (s->level < HF_LEVEL_TRAILS || m->fields.durability == 0)
         return;
     assert(event->kind > 0 && event->kind < TRAIL_KIND_COUNT);
+    if (m->trail != NULL && is_reading_of_dead(m, event->kind))
+        return;
     struct trail *t = make_room(m);
     struct note *note = journal_note(s, NOTE_TRAIL);
     if (note != NULL)

@@ -3,6 +3,7 @@
  * A message has none until it is given back, dies or is redriven for the first time, so
  * the plain way costs nothing. From then on what happens to it is noted, with the
  * stamp: at most TRAIL_MOST events, of which the first ones and the last ones stay.
+ * What readers do with a topic's dead letter is not noted: it would push the death out.
  * Replicated and in the image, from HF_LEVEL_TRAILS on; not for durability 0. */
 #ifndef HF_QUEUE_TRAIL_H
 #define HF_QUEUE_TRAIL_H

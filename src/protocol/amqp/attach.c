@@ -1,4 +1,4 @@
-/* Attach: a link to queues/NAME begins (sections 2.6.3, 2.7.3, 3.5).
+/* Attach: a link to queues/NAME or topics/NAME begins (sections 2.6.3, 2.7.3, 3.5).
  *
  * The answer waits for the broker, which may have to make the queue. A refusal is an
  * answer without our end of the link, and then a detach that says why.
@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-#define PREFIX "queues/"
+#define PREFIX_BYTES 7 /* of "queues/" and of "topics/" */
 
 #define SEND_UNSETTLED 0
 #define SEND_SETTLED   1
@@ -130,11 +130,12 @@ amqp_attach_answered(struct amqp *a, struct amqp_link *link, const struct reply 
 static struct amqp_error
 read_address(struct slice address, struct amqp_link *link)
 {
-    if (!slice_begins_with(address, PREFIX) || address.size == strlen(PREFIX))
-        return AMQP_BECAUSE("not-found",
-                            "An address is " PREFIX " and the name of a queue.");
+    link->is_topic = slice_begins_with(address, "topics/");
+    if (!(link->is_topic || slice_begins_with(address, "queues/")) ||
+        address.size == PREFIX_BYTES)
+        return AMQP_BECAUSE("not-found", "An address is queues/NAME or topics/NAME.");
     struct slice name =
-        slice_of(address.data + strlen(PREFIX), address.size - strlen(PREFIX));
+        slice_of(address.data + PREFIX_BYTES, address.size - PREFIX_BYTES);
     if (name.size > LIMIT_QUEUE_NAME_BYTES || memchr(name.data, 0, name.size) != NULL)
         return amqp_error_of(FAILURE_NAME);
     memcpy(link->queue, name.data, name.size);
@@ -197,6 +198,7 @@ ask_broker(struct amqp *a, struct amqp_link *link, struct slice performative)
     memcpy(fields->name, link->queue, fields->name_size);
     actor_set(&fields->actor, a->identity.id_size > 0 ? ACTOR_KEY : ACTOR_ANONYMOUS,
               VIA_AMQP, slice_of(a->identity.id, a->identity.id_size));
+    fields->is_topic = link->is_topic;
     fields->may_create = a->tools->options.may_create;
     fields->is_taking = link->is_presettled;
     link->login->reports_all = link->is_presettled; /* until then it fills its queue */

@@ -200,8 +200,8 @@ begin_delivery(struct amqp *a, struct amqp_link *link)
     struct amqp_session *session = link->session;
     struct delivery *d = first_waiting(link);
     struct amqp_header header;
-    bool is_foreign = d->fields.type != BODY_AMQP;
-    if ((is_foreign && !amqp_message_convert(d)) ||
+    bool is_copied = amqp_message_needs_copy(d);
+    if ((is_copied && !amqp_message_convert(d)) ||
         (!link->is_presettled && !await_outcome(link, &d->id))) {
         a->stream->ending = ENDING_NO_MEMORY;
         return;
@@ -219,7 +219,7 @@ begin_delivery(struct amqp *a, struct amqp_link *link)
     }
     amqp_link_unqueue(link, d);
     session->sending = (struct amqp_sending){link, d, rest, 0};
-    if (is_foreign)
+    if (is_copied)
         amqp_weigh_sending(a, link, &d->id);
     session->next_delivery++;
     link->delivery_count++;
@@ -233,7 +233,7 @@ has_memory(struct amqp *a, const struct amqp_session *session)
 {
     const struct delivery *d = first_waiting(
         CONTAINER_OF(list_first(&session->ready), struct amqp_link, in_ready));
-    if (d->fields.type == BODY_AMQP || d->body->size < STREAM_LONG_BYTES)
+    if (!amqp_message_needs_copy(d) || d->body->size < STREAM_LONG_BYTES)
         return true;
     amqp_weigh(a);
     return a->stream->calls->may_copy(a->stream);

@@ -9,6 +9,8 @@ amqp_error_of(unsigned code)
     const char *text = failure_text(code);
     if (code == FAILURE_QUEUES || code == FAILURE_NO_MEMORY || code == FAILURE_NO_ROOM)
         return AMQP_BECAUSE("resource-limit-exceeded", text);
+    if (code == FAILURE_IS_TOPIC)
+        return AMQP_BECAUSE("not-allowed", text);
     switch (failure_kind(code)) {
     case FAILURE_KIND_REQUEST:
         return AMQP_BECAUSE("invalid-field", text);

@@ -69,6 +69,7 @@ struct amqp_link {
     struct blob *attach;     /* attaching: the client's performative */
     struct amqp_error error; /* failing, detached */
     bool is_detached;
+    bool is_topic; /* by its address */
     bool is_producer;
     bool is_presettled;
     bool owes_echo; /* attaching: a flow was asked for */

@@ -5,13 +5,15 @@
 #include "base/text.h"
 #include "protocol/amqp/encode.h"
 #include "protocol/content/content.h"
+#include "protocol/content/facts.h"
 
 #include <openssl/sha.h>
 #include <string.h>
 
 #define DEFAULT_PRIORITY 4
 #define PRIORITY_SUM     12 /* of AMQP's, where more goes first, and the engine's */
-#define GROUP_ID_FIELD   10 /* of the properties */
+#define SUBJECT_FIELD    3  /* of the properties */
+#define GROUP_ID_FIELD   10
 
 /* False: a field has the wrong type. */
 static bool
@@ -97,10 +99,36 @@ read_key(const struct amqp_value *properties, uint8_t room[LIMIT_KEY_BYTES])
     return slice_of(room, base64_encoded_size(sizeof hash));
 }
 
+static void
+read_label(const struct amqp_value *v, struct slice *label)
+{
+    if (v->type != AMQP_NULL)
+        *label = v->type == AMQP_STRING || v->type == AMQP_SYMBOL ? v->data : LABEL_BAD;
+}
+
+static void
+read_labels(const struct amqp_sections *sections, struct labels *labels)
+{
+    struct amqp_fields f = amqp_fields_of(&sections->properties);
+    amqp_skip(&f, SUBJECT_FIELD);
+    struct amqp_value subject = amqp_next(&f);
+    read_label(&subject, &labels->kind);
+    f = amqp_fields_of(&sections->application_properties);
+    while (f.left > 0) {
+        struct amqp_value name = amqp_next(&f);
+        struct amqp_value value = amqp_next(&f);
+        if (amqp_is_text(&name, "kind"))
+            read_label(&value, &labels->kind);
+        else if (amqp_is_text(&name, "topic"))
+            read_label(&value, &labels->path);
+    }
+}
+
 struct amqp_error
 amqp_message_publish(const struct amqp_options *options,
                      struct slice message,
                      const struct amqp_sections *sections,
+                     bool is_for_topic,
                      struct publish_fields *ret_publish)
 {
     uint8_t room[LIMIT_KEY_BYTES];
@@ -117,6 +145,8 @@ amqp_message_publish(const struct amqp_options *options,
     fields->priority =
         header.priority < PRIORITY_SUM ? (uint8_t)(PRIORITY_SUM - header.priority) : 1;
     fields->ttl_ms = header.ttl_ms;
+    if (is_for_topic)
+        read_labels(sections, &parts.labels);
     struct amqp_error error =
         read_annotations(options, &sections->annotations, fields, &parts.dedup);
     if (error.condition == NULL && !publish_set_parts(ret_publish, &parts))
@@ -157,13 +187,93 @@ amqp_message_split(const struct delivery *d, struct amqp_header *ret_header)
 }
 
 static void
-put_properties(struct bytes *out, const struct delivery *d, struct slice key)
+put_fact(struct bytes *out, const struct fact *fact)
+{
+    amqp_put_symbol(out, fact_info(fact->id)->amqp);
+    switch (fact_info(fact->id)->type) {
+    case FACT_IS_NUMBER:
+        amqp_put_long(out, (int64_t)fact->number);
+        break;
+    case FACT_IS_TIME:
+        amqp_put_timestamp(out, fact->number);
+        break;
+    case FACT_IS_TEXT:
+        amqp_put_string(out, fact->text);
+        break;
+    case FACT_IS_TRUE:
+        amqp_put_bool(out, true);
+        break;
+    }
+}
+
+static bool
+names_fact(const struct amqp_value *key)
+{
+    for (enum fact_id id = 0; id < FACT_COUNT; id++)
+        if (amqp_is_text(key, fact_info(id)->amqp))
+            return true;
+    return false;
+}
+
+/* The facts, and the publisher's own annotations but those that would pass for one. */
+static void
+put_annotations(struct bytes *out,
+                const struct delivery *d,
+                const struct amqp_value *own)
+{
+    struct fact facts[FACT_COUNT];
+    size_t count = facts_of(d->body, &d->fields, &d->death, facts);
+    amqp_put_descriptor(out, AMQP_MESSAGE_ANNOTATIONS);
+    size_t map = amqp_begin_map(out);
+    for (size_t i = 0; i < count; i++)
+        put_fact(out, &facts[i]);
+    for (struct amqp_fields f = amqp_fields_of(own); f.left > 0;) {
+        struct amqp_value key = amqp_next(&f);
+        struct amqp_value value = amqp_next(&f);
+        if (names_fact(&key))
+            continue;
+        amqp_put_value(out, &key);
+        amqp_put_value(out, &value);
+        count++;
+    }
+    amqp_end(out, map, (uint32_t)(2 * count));
+}
+
+/* Of BODY_AMQP: its sections as they are, around other message annotations. */
+static void
+put_annotated(struct bytes *out, const struct delivery *d)
+{
+    const struct slice all = slice_of(d->body->data, d->fields.body_size);
+    struct amqp_value own = {0};
+    struct amqp_value section;
+    for (struct slice rest = all; amqp_read(&rest, &section);) {
+        if (section.descriptor < AMQP_MESSAGE_ANNOTATIONS)
+            bytes_put_slice(out, section.whole);
+        else if (section.descriptor == AMQP_MESSAGE_ANNOTATIONS)
+            own = section;
+    }
+    put_annotations(out, d, &own);
+    for (struct slice rest = all; amqp_read(&rest, &section);)
+        if (section.descriptor > AMQP_MESSAGE_ANNOTATIONS)
+            bytes_put_slice(out, section.whole);
+}
+
+static void
+put_properties(struct bytes *out,
+               const struct delivery *d,
+               struct slice subject,
+               struct slice key)
 {
     char id[UUID_TEXT_SIZE];
     uuid_format(&d->id, id);
     size_t list = amqp_begin_list(out, AMQP_PROPERTIES);
     amqp_put_string(out, slice_of(id, sizeof id));
-    amqp_put_nulls(out, GROUP_ID_FIELD - 2);
+    amqp_put_nulls(out, SUBJECT_FIELD - 1);
+    if (subject.size > 0)
+        amqp_put_string(out, subject);
+    else
+        amqp_put_nulls(out, 1);
+    amqp_put_nulls(out, GROUP_ID_FIELD - SUBJECT_FIELD - 2);
     amqp_put_timestamp(out, d->fields.received_ms); /* creation-time */
     if (key.size > 0)
         amqp_put_string(out, key);
@@ -208,8 +318,8 @@ put_body(struct bytes *out, const struct content *c)
     bytes_fini(&plain);
 }
 
-bool
-amqp_message_convert(struct delivery *d)
+static void
+put_converted(struct bytes *out, const struct delivery *d)
 {
     const struct message_fields *f = &d->fields;
     const struct amqp_header header = {
@@ -218,15 +328,28 @@ amqp_message_convert(struct delivery *d)
             f->priority < PRIORITY_SUM ? (uint8_t)(PRIORITY_SUM - f->priority) : 0,
         .ttl_ms = f->ttl_ms,
     };
-    struct bytes out = {0};
+    const struct labels labels = envelope_of(d->body, f).labels;
     struct content content;
     content_init(&content, d->body, f, ATTRIBUTES_NONE);
-    amqp_put_header(&out, &header, d->deliveries);
-    put_properties(&out, d, content.key);
+    content_add_labels(&content, &labels);
+    amqp_put_header(out, &header, d->deliveries);
+    if (f->envelope_size > 0)
+        put_annotations(out, d, &(struct amqp_value){0});
+    put_properties(out, d, labels.kind, content.key);
     if (content.attribute_count > 0)
-        put_attributes(&out, &content);
-    put_body(&out, &content);
+        put_attributes(out, &content);
+    put_body(out, &content);
     content_fini(&content);
+}
+
+bool
+amqp_message_convert(struct delivery *d)
+{
+    struct bytes out = {0};
+    if (d->fields.type == BODY_AMQP)
+        put_annotated(&out, d);
+    else
+        put_converted(&out, d);
     struct blob *body = blob_try_new(out.size);
     if (body != NULL) {
         memcpy(body->data, out.data, out.size);

@@ -1,5 +1,6 @@
 /* Message: between AMQP's sections and the engine's fields. A message that came by AMQP
- * is kept as it came, and leaves so but for the counts in its header. Pure. */
+ * is kept as it came, and leaves so but for the counts in its header and, from a
+ * topic, for the annotations that say so (protocol/content/facts.h). Pure. */
 #ifndef HF_PROTOCOL_AMQP_MESSAGE_H
 #define HF_PROTOCOL_AMQP_MESSAGE_H
 
@@ -14,6 +15,7 @@
 struct amqp_error amqp_message_publish(const struct amqp_options *options,
                                        struct slice message,
                                        const struct amqp_sections *sections,
+                                       bool is_for_topic,
                                        struct publish_fields *ret_publish);
 
 struct amqp_header {
@@ -22,7 +24,14 @@ struct amqp_header {
     uint32_t ttl_ms; /* 0: none */
 };
 
-/* Makes the body of a delivery that came by another door BODY_AMQP. False: no memory. */
+/* It came by another door, or through a topic. */
+static inline bool
+amqp_message_needs_copy(const struct delivery *d)
+{
+    return d->fields.type != BODY_AMQP || d->fields.envelope_size > 0;
+}
+
+/* Gives such a delivery the BODY_AMQP that is to be sent. False: no memory. */
 bool amqp_message_convert(struct delivery *d) MUST_USE;
 /* Of BODY_AMQP: its header, and all behind it, borrowed from the delivery. */
 struct slice amqp_message_split(const struct delivery *d,

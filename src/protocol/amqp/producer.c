@@ -59,8 +59,8 @@ publish(struct amqp *a, struct amqp_link *link, struct slice message)
                             "A body is Data or an AmqpValue, not an AmqpSequence."));
         return;
     }
-    struct amqp_error error =
-        amqp_message_publish(&a->tools->options, message, &sections, &fields);
+    struct amqp_error error = amqp_message_publish(&a->tools->options, message,
+                                                   &sections, link->is_topic, &fields);
     if (error.condition != NULL) {
         reject(a, link, transfer, error);
         return;

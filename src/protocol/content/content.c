@@ -252,6 +252,25 @@ content_init(struct content *c,
         sort_by_name(c);
 }
 
+static void
+add_label(struct content *c, struct slice name, struct slice label)
+{
+    if (label.size == 0 || !has_room(c))
+        return;
+    for (size_t i = 0; i < c->attribute_count; i++)
+        if (slice_equal(c->attributes[i].name, name))
+            return;
+    add(c, name, label, ATTRIBUTE_TEXT);
+    sort_by_name(c);
+}
+
+void
+content_add_labels(struct content *c, const struct labels *labels)
+{
+    add_label(c, slice_from_text("kind"), labels->kind);
+    add_label(c, slice_from_text("topic"), labels->path);
+}
+
 void
 content_fini(struct content *c)
 {

@@ -41,6 +41,9 @@ void content_init(struct content *c,
                   const struct blob *message,
                   const struct message_fields *fields,
                   enum attributes_kind own);
+/* For doors whose publishers give labels as the attributes kind and topic: adds these to
+ * the converted attributes, unless there is one of that name. */
+void content_add_labels(struct content *c, const struct labels *labels);
 void content_fini(struct content *c);
 
 #endif

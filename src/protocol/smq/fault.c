@@ -65,6 +65,12 @@ smq_fault_of(uint16_t failure)
         snprintf(fault.text, sizeof(fault.text),
                  "The MessageBody is longer than the queue's MaximumMessageSize.");
         break;
+    case FAILURE_LABELS:
+    case FAILURE_IS_TOPIC:
+    case FAILURE_IN_USE:
+        fault.code = SMQ_ARGUMENT;
+        snprintf(fault.text, sizeof(fault.text), "%s", failure_text(failure));
+        break;
     default:
         fault.code = SMQ_INTERNAL;
         snprintf(fault.text, sizeof(fault.text), "%s", failure_text(failure));

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "protocol/content/content.h"
+#include "protocol/content/facts.h"
 
 #include <string.h>
 
@@ -55,25 +56,22 @@ count_entries(struct smq_ask *a, const struct xml_document *d, const char *name)
 /* --- Sending --- */
 
 /* The body as the core has it: the inside of a JSON string. */
-static struct blob *
+static struct slice
 body_of(struct slice text, struct bytes *room)
 {
-    size_t size = json_escaped_size(text);
-    struct blob *body = blob_try_new(size);
-    if (body == NULL || size == 0)
-        return body;
-    if (size > text.size) {
-        bytes_clear(room);
-        json_escape(room, text);
-        text = slice_of(room->data, room->size);
-    }
-    memcpy(body->data, text.data, size);
-    return body;
+    if (json_plain_size(text) == text.size)
+        return text;
+    bytes_clear(room);
+    json_escape(room, text);
+    return slice_of(room->data, room->size);
 }
 
 /* False: the fault is set, or there is no memory. */
 static bool
-use_body(struct smq_ask *a, const struct xml_element *e, struct call_send *send)
+use_body(struct smq_ask *a,
+         const struct xml_element *e,
+         struct publish_parts *parts,
+         struct call_send *send)
 {
     uint8_t md5[MD5_BYTES];
     if (e == NULL || e->is_mixed) {
@@ -81,12 +79,17 @@ use_body(struct smq_ask *a, const struct xml_element *e, struct call_send *send)
             SMQ_ARGUMENT, "A message needs a MessageBody, without elements in it."};
         return false;
     }
+    if (parts->key.size > LIMIT_KEY_BYTES) {
+        a->fault =
+            (struct smq_fault){SMQ_ARGUMENT, "A MessageGroupId has at most 128 bytes."};
+        return false;
+    }
     send->publish.fields.type = 1;
-    send->publish.body = body_of(e->text, &a->tools->text);
+    parts->body = body_of(e->text, &a->tools->text);
     send->counted_bytes = (uint32_t)e->text.size;
     hash_md5(&a->tools->hasher, e->text, md5);
     bytes_put(&a->x->notes, md5, sizeof md5);
-    return send->publish.body != NULL;
+    return publish_set_parts(&send->publish, parts);
 }
 
 /* The element at place begins a message. */
@@ -97,6 +100,7 @@ use_message(struct smq_ask *a,
             struct call_send *send)
 {
     const struct xml_element *body = NULL;
+    struct publish_parts parts = {0};
     uint8_t depth = d->elements[place].depth;
     for (size_t i = place + 1; i < d->count && d->elements[i].depth > depth; i++) {
         const struct xml_element *e = &d->elements[i];
@@ -105,6 +109,12 @@ use_message(struct smq_ask *a,
             continue;
         if (is_named(e, "MessageBody")) {
             body = e;
+        } else if (is_named(e, "MessageGroupId")) {
+            parts.key = e->text;
+        } else if (is_named(e, "Kind")) {
+            parts.labels.kind = e->is_mixed ? LABEL_BAD : e->text;
+        } else if (is_named(e, "Topic")) {
+            parts.labels.path = e->is_mixed ? LABEL_BAD : e->text;
         } else if (is_named(e, delay.name)) {
             if (!smq_read_number(e->text, &delay, &value, &a->fault))
                 return false;
@@ -116,7 +126,7 @@ use_message(struct smq_ask *a,
             send->priority = (uint8_t)value;
         }
     }
-    return use_body(a, body, send);
+    return use_body(a, body, &parts, send);
 }
 
 static struct call *
@@ -276,6 +286,24 @@ put_body(struct smq_answer *a, const struct call_message *m)
 }
 
 static void
+put_facts(const struct call_message *m, struct bytes *out)
+{
+    struct fact facts[FACT_COUNT];
+    size_t fact_count = facts_of(m->body, &m->fields, &m->death, facts);
+    struct slice key =
+        slice_of(m->body->data + m->fields.body_size, m->fields.key_size);
+    if (fact_count > 0 && key.size > 0 && xml_can_carry(key))
+        xml_put_element(out, "MessageGroupId", key);
+    for (const struct fact *f = facts; f < facts + fact_count; f++) {
+        const char *name = fact_info(f->id)->pull;
+        if (name != NULL && f->text.size > 0)
+            xml_put_element(out, name, f->text);
+        else if (name != NULL)
+            xml_put_number(out, name, f->number);
+    }
+}
+
+static void
 put_message(struct smq_answer *a, const struct call_message *m)
 {
     struct bytes *out = &a->x->response.body;
@@ -293,6 +321,7 @@ put_message(struct smq_answer *a, const struct call_message *m)
                    m->first_ms == 0 ? m->fields.received_ms : m->first_ms);
     xml_put_number(out, "DequeueCount", m->deliveries);
     xml_put_number(out, "Priority", m->fields.priority);
+    put_facts(m, out);
 }
 
 void

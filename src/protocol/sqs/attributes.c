@@ -158,6 +158,15 @@ attributes_counted_size(const struct sqs_attributes *set)
     return size;
 }
 
+struct slice
+attributes_label(const struct sqs_attributes *set, const char *name)
+{
+    for (size_t i = 0; i < set->count; i++)
+        if (slice_equal(set->items[i].name, slice_from_text(name)))
+            return is_binary(&set->items[i]) ? LABEL_BAD : set->items[i].text;
+    return slice_of(NULL, 0);
+}
+
 static void
 put_sized(struct bytes *out, struct slice s)
 {

@@ -11,6 +11,8 @@
 struct sqs_error attributes_check(struct sqs_attributes *set);
 /* What they count towards the size of the message; also before they were checked. */
 size_t attributes_counted_size(const struct sqs_attributes *set);
+/* The value of the one with this name, as a label; empty: there is none. */
+struct slice attributes_label(const struct sqs_attributes *set, const char *name);
 /* Appends checked attributes as they are hashed. */
 void attributes_put(const struct sqs_attributes *set, struct bytes *out);
 /* The same for those of another door. A text that XML cannot carry is Binary then; one

@@ -105,7 +105,7 @@ put_sent(struct answering *b,
     if (note->has_system)
         output_hex(&b->out, "MD5OfMessageSystemAttributes",
                    slice_of(note->system_md5, MD5_BYTES));
-    if (b->is_fifo)
+    if (b->is_fifo && call->results[at].sequence != 0)
         sqs_put_sequence(&b->out, NULL, call->results[at].sequence);
 }
 

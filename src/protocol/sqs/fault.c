@@ -133,6 +133,14 @@ fault_of_code(uint16_t code)
     case FAILURE_NO_SOURCE:
         return sqs_refuse(FAULT_PARAMETER,
                           "The source is no queue's dead letter queue.");
+    case FAILURE_IS_TOPIC:
+    case FAILURE_IN_USE:
+    case FAILURE_PAUSED:
+        return sqs_refuse(FAULT_UNSUPPORTED, failure_text(code));
+    case FAILURE_DAY_LIMIT:
+        return sqs_refuse(FAULT_OVER_LIMIT, failure_text(code));
+    case FAILURE_LABELS:
+        return sqs_refuse(FAULT_PARAMETER, failure_text(code));
     default:
         return fault_of_kind(failure_kind(code));
     }

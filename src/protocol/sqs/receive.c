@@ -1,6 +1,7 @@
 /* Receive: messages on their way out, and what clients do with the handles they got. */
 #include "base/text.h"
 #include "parcel/call.h"
+#include "protocol/content/facts.h"
 #include "protocol/http/xml.h"
 #include "protocol/sqs/attributes.h"
 #include "protocol/sqs/door.h"
@@ -23,10 +24,11 @@ enum system_attribute {
     WANT_SEQUENCE = 1 << 6,
     WANT_ORIGIN = 1 << 7,
     WANT_TRACE = 1 << 8,
-    WANT_ENCODING = 1 << 9, /* ours: the body is base64 of what was sent */
-    WANT_ALL = (1 << 10) - 1,
+    WANT_ENCODING = 1 << 9,    /* ours: the body is base64 of what was sent */
+    WANT_FIRST_FACT = 1 << 10, /* and the others, by their ids */
+    WANT_ALL = (WANT_FIRST_FACT << FACT_COUNT) - 1,
     /* and of message attributes */
-    WANT_EVERY_MESSAGE_ATTRIBUTE = 1 << 10,
+    WANT_EVERY_MESSAGE_ATTRIBUTE = WANT_ALL + 1,
 };
 
 static const struct {
@@ -46,6 +48,20 @@ static const struct {
     {"BodyEncoding", WANT_ENCODING},
 };
 
+static uint32_t
+bits_of(struct slice name)
+{
+    uint32_t bits = 0;
+    for (size_t i = 0; i < sizeof(system_names) / sizeof(system_names[0]); i++)
+        if (slice_equal(name, slice_from_text(system_names[i].name)))
+            bits |= system_names[i].bit;
+    for (enum fact_id id = 0; id < FACT_COUNT; id++)
+        if (fact_info(id)->pull != NULL &&
+            slice_equal(name, slice_from_text(fact_info(id)->pull)))
+            bits |= (uint32_t)WANT_FIRST_FACT << id;
+    return bits;
+}
+
 /* What is wanted: bits, and behind the notes the names of message attributes, each with
  * a byte for its size before it. Names that nobody has are ignored. */
 static void
@@ -53,9 +69,7 @@ note_names(struct asking *a)
 {
     const struct sqs_input *in = a->in;
     for (unsigned i = 0; i < in->names.count; i++)
-        for (size_t j = 0; j < sizeof(system_names) / sizeof(system_names[0]); j++)
-            if (slice_equal(in->names.items[i], slice_from_text(system_names[j].name)))
-                a->wanted |= system_names[j].bit;
+        a->wanted |= bits_of(in->names.items[i]);
     for (unsigned i = 0; i < in->message_names.count; i++) {
         struct slice name = in->message_names.items[i];
         if (slice_equal(name, slice_from_text("All")) ||
@@ -155,6 +169,24 @@ put_pair(struct answering *b, const char *name, struct slice value)
 }
 
 static void
+put_facts(struct answering *b, const struct call_message *m)
+{
+    struct fact facts[FACT_COUNT];
+    size_t count = facts_of(m->body, &m->fields, &m->death, facts);
+    for (const struct fact *f = facts; f < facts + count; f++) {
+        const char *name = fact_info(f->id)->pull;
+        if (name == NULL || (b->notes.wanted & (uint32_t)WANT_FIRST_FACT << f->id) == 0)
+            continue;
+        if (f->id == FACT_SEQUENCE)
+            sqs_put_sequence(&b->out, "Attribute", f->number);
+        else if (f->text.size > 0)
+            put_pair(b, name, f->text);
+        else
+            output_pair_number(&b->out, "Attribute", name, f->number);
+    }
+}
+
+static void
 put_system(struct answering *b,
            const struct call_message *m,
            const struct kept *kept,
@@ -178,7 +210,7 @@ put_system(struct answering *b,
                  slice_of(m->body->data + m->fields.body_size, m->fields.key_size));
     if ((wanted & WANT_DEDUP) != 0)
         put_pair(b, "MessageDeduplicationId", kept->dedup);
-    if ((wanted & WANT_SEQUENCE) != 0 && b->is_fifo)
+    if ((wanted & WANT_SEQUENCE) != 0 && b->is_fifo && m->fields.envelope_size == 0)
         sqs_put_sequence(o, "Attribute", m->sequence);
     if ((wanted & WANT_TRACE) != 0)
         put_pair(b, "AWSTraceHeader", kept->trace);
@@ -190,6 +222,7 @@ put_system(struct answering *b,
     }
     if ((wanted & WANT_ENCODING) != 0 && is_base64)
         put_pair(b, "BodyEncoding", slice_from_text("base64"));
+    put_facts(b, m);
     output_map_end(o);
 }
 
@@ -236,12 +269,14 @@ put_body_md5(struct answering *b, const struct kept *kept, const struct body *bo
 }
 
 static struct kept
-kept_of(struct answering *b, const struct content *content)
+kept_of(struct answering *b, const struct call_message *m, struct content *content)
 {
     struct bytes *converted = &b->tools->converted;
     struct kept kept;
     if (kept_read(content->own, &kept) == ST_OK)
         return kept;
+    struct envelope envelope = envelope_of(m->body, &m->fields);
+    content_add_labels(content, &envelope.labels);
     bytes_clear(converted);
     attributes_put_converted(content, converted);
     return (struct kept){.attributes = slice_of(converted->data, converted->size)};
@@ -254,7 +289,7 @@ put_message(struct answering *b, const struct call_message *m)
     uint8_t handle[HANDLE_TEXT_BYTES];
     struct content content;
     content_init(&content, m->body, &m->fields, ATTRIBUTES_SQS);
-    struct kept kept = kept_of(b, &content);
+    struct kept kept = kept_of(b, m, &content);
     struct body body = body_of(b, &content);
     bytes_reserve(b->out.out, body.wire.size + AROUND_BYTES);
     output_item_begin(&b->out, "Message");

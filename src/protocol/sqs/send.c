@@ -15,7 +15,7 @@
 
 /* Of groups and deduplication ids: 1 to 128 of ! to ~. */
 static bool
-is_label(struct slice s)
+is_id(struct slice s)
 {
     for (size_t i = 0; i < s.size; i++)
         if (s.data[i] <= ' ' || s.data[i] > '~')
@@ -24,17 +24,17 @@ is_label(struct slice s)
 }
 
 static struct sqs_error
-check_labels(const struct asking *a, const struct sqs_entry *e)
+check_ids(const struct asking *a, const struct sqs_entry *e)
 {
     bool is_batch = sqs_action_is_batch(a->in->action);
     if (a->is_fifo && e->group.size == 0)
         return sqs_refuse(is_batch ? FAULT_PARAMETER : FAULT_MISSING,
                           "A FIFO queue wants a MessageGroupId with each message.");
-    if (e->group.data != NULL && !is_label(e->group))
+    if (e->group.data != NULL && !is_id(e->group))
         return sqs_refuse(
             FAULT_PARAMETER,
             "A MessageGroupId is 1 to 128 printable characters of ASCII.");
-    if (e->dedup.data != NULL && !is_label(e->dedup))
+    if (e->dedup.data != NULL && !is_id(e->dedup))
         return sqs_refuse(
             FAULT_PARAMETER,
             "A MessageDeduplicationId is 1 to 128 printable characters of ASCII.");
@@ -75,7 +75,7 @@ check_entry(const struct asking *a, struct sqs_entry *e)
     if (error.fault == FAULT_NONE)
         error = check_system(&e->system);
     if (error.fault == FAULT_NONE)
-        error = check_labels(a, e);
+        error = check_ids(a, e);
     if (error.fault != FAULT_NONE)
         return error;
     if (!sqs_is_in_range(e->delay, 0, DELAY_MOST))
@@ -100,7 +100,7 @@ check_batch(const struct asking *a)
         const struct sqs_entry *e = a->in->entries[i];
         size += counted_size(e);
         if (a->is_fifo && e->group.size == 0)
-            return check_labels(a, e);
+            return check_ids(a, e);
     }
     return size > SQS_MESSAGE_BYTES ? sqs_refuse(FAULT_BATCH_SIZE, NULL) : sqs_fine();
 }
@@ -177,19 +177,17 @@ fill_send(struct asking *a,
 {
     set_dedup(a, e, send);
     make_block(a, e, note);
-    struct slice wire = wire_of(a->tools, e);
-    struct slice block = slice_of(a->tools->block.data, a->tools->block.size);
-    struct blob *body = blob_try_new(wire.size + e->group.size + block.size);
-    if (body == NULL)
+    const struct publish_parts parts = {
+        .body = wire_of(a->tools, e),
+        .key = e->group,
+        .attributes = slice_of(a->tools->block.data, a->tools->block.size),
+        .labels = {attributes_label(&e->attributes, "kind"),
+                   attributes_label(&e->attributes, "topic")},
+    };
+    if (!publish_set_parts(&send->publish, &parts))
         return false;
-    memcpy(body->data, wire.data, wire.size);
-    if (e->group.size > 0)
-        memcpy(body->data + wire.size, e->group.data, e->group.size);
-    memcpy(body->data + wire.size + e->group.size, block.data, block.size);
-    send->publish.body = body;
-    send->publish.fields.key_size = (uint8_t)e->group.size;
     send->publish.fields.type = 1;
-    send->attributes_size = (uint32_t)block.size;
+    send->attributes_size = (uint32_t)parts.attributes.size;
     send->attributes_kind = ATTRIBUTES_SQS;
     send->counted_bytes = (uint32_t)counted_size(e);
     send->has_delay = e->delay.is_there && !a->is_fifo;

@@ -4,6 +4,7 @@
  * so the room for its usual fields is made in one step, and then they are only copied. */
 #include "base/text.h"
 #include "protocol/content/content.h"
+#include "protocol/content/facts.h"
 #include "protocol/websocket/put.h"
 #include "protocol/websocket/reply.h"
 
@@ -35,10 +36,31 @@ put_quoted(struct bytes *out, struct slice text, bool is_binary)
     bytes_put_u8(out, '"');
 }
 
+static void
+put_facts(const struct delivery *d, struct bytes *out)
+{
+    struct fact facts[FACT_COUNT];
+    size_t count = facts_of(d->body, &d->fields, &d->death, facts);
+    for (size_t i = 0; i < count; i++) {
+        const struct fact_info *info = fact_info(facts[i].id);
+        bytes_put_text(out, ",\"");
+        bytes_put_text(out, info->websocket);
+        bytes_put_text(out, "\":");
+        if (info->type == FACT_IS_TEXT)
+            put_quoted(out, facts[i].text, false);
+        else if (info->type == FACT_IS_TRUE)
+            bytes_put_slice(out, facts[i].text);
+        else
+            bytes_put_decimal(out, facts[i].number);
+    }
+}
+
 /* What the manual does not have. */
 static void
 put_additions(const struct delivery *d, const struct content *c, struct bytes *out)
 {
+    if (d->fields.envelope_size > 0)
+        put_facts(d, out);
     if (d->deliveries > 1) {
         bytes_put_text(out, ",\"deliveries\":");
         bytes_put_decimal(out, d->deliveries);

@@ -140,8 +140,11 @@ put_message(const struct reply *reply, struct bytes *out)
     if (view->is_damaged || view->body == NULL) {
         put_damaged(view, out);
     } else {
-        struct delivery d = {
-            .id = view->id, .has_id = true, .body = view->body, .fields = view->fields};
+        struct delivery d = {.id = view->id,
+                             .has_id = true,
+                             .body = view->body,
+                             .fields = view->fields,
+                             .death = view->death};
         delivery_format(&d, out);
     }
     put_number_field(out, ",\"len\":", message_frame_size(view));

@@ -25,6 +25,8 @@ struct members {
     const struct json_member *attributes;
     const struct json_member *ttl;
     const struct json_member *dedup;
+    const struct json_member *kind;
+    const struct json_member *path;
     const struct json_member *context;
 };
 
@@ -50,10 +52,14 @@ find_members(const struct json_object *o)
                 found.body = m;
             else if (is_key(m, "type"))
                 found.type = m;
+            else if (is_key(m, "kind"))
+                found.kind = m;
             break;
         case 5:
             if (is_key(m, "delay"))
                 found.delay = m;
+            else if (is_key(m, "topic"))
+                found.path = m;
             break;
         case 7:
             if (is_key(m, "context"))
@@ -213,6 +219,18 @@ copy_text(struct request_parser *p,
     return slice_of(memcpy(room, text.data, text.size), text.size);
 }
 
+/* A wrong one is no failure here: only a topic looks at labels. */
+static struct slice
+copy_label(struct request_parser *p,
+           const struct json_member *m,
+           uint8_t *room,
+           size_t most)
+{
+    struct slice label = copy_text(p, m, room, most);
+    bool is_empty = m->type == JSON_STRING && m->value.size == 0;
+    return label.size > 0 || is_empty ? label : LABEL_BAD;
+}
+
 static bool
 read_fields(struct request_parser *p,
             const struct members *m,
@@ -224,6 +242,8 @@ read_fields(struct request_parser *p,
     struct publish_parts parts = {0};
     uint8_t key[LIMIT_KEY_BYTES];
     uint8_t dedup[DEDUP_BYTES];
+    uint8_t kind[LIMIT_KIND_BYTES];
+    uint8_t path[LIMIT_PATH_BYTES];
     if (m->type != NULL && !field_byte(m->type, BODY_TEXT, BODY_BINARY, &f.fields.type))
         code_add(code, FAILURE_TYPE);
     read_options(m, type, &f.fields, code);
@@ -237,6 +257,10 @@ read_fields(struct request_parser *p,
         if (parts.dedup.size == 0 || type == QUEUE_COPY || f.fields.durability == 0)
             code_add(code, FAILURE_DEDUP);
     }
+    if (m->kind != NULL)
+        parts.labels.kind = copy_label(p, m->kind, kind, sizeof kind);
+    if (m->path != NULL)
+        parts.labels.path = copy_label(p, m->path, path, sizeof path);
     if (m->attributes != NULL)
         parts.attributes = read_attributes(m->attributes, code);
     if (parts.attributes.size > 0)

@@ -57,6 +57,33 @@ START_TEST(a_message_is_as_in_the_manual)
 }
 END_TEST
 
+START_TEST(a_message_of_a_topic_tells_its_facts)
+{
+    static const char kept[] = "b{\"a\":\"1\"}\7\0\0\0\0\0\0\0\1kp/q";
+    struct bytes out = {0};
+    struct delivery d = {
+        .body = blob_copy(slice_of(kept, sizeof kept - 1)),
+        .fields = {.type = BODY_TEXT,
+                   .received_ms = 1500,
+                   .body_size = 1,
+                   .attributes_kind = ATTRIBUTES_JSON,
+                   .attributes_size = 9,
+                   .envelope_size = 13,
+                   .is_replayed = 1},
+        .death = {"moved", 2500, 0},
+    };
+    delivery_format(&d, &out);
+    ck_assert_str_eq(
+        text_of(&out),
+        "{\"type\":1,\"body\":\"b\",\"recdat\":1,\"sequence_number\":7,"
+        "\"kind\":\"k\",\"topic\":\"p/q\",\"accepted_at\":1500,"
+        "\"replayed\":true,\"dead_deliveries\":0,\"dead_reason\":\"moved\","
+        "\"dead_at\":2500,\"attributes\":{\"a\":\"1\"}}");
+    blob_put(d.body);
+    bytes_fini(&out);
+}
+END_TEST
+
 START_TEST(a_copy_has_no_id)
 {
     ck_assert_str_eq(deliver(NULL, "aGVsbG8=", "", 2, 1794233033000),
@@ -131,6 +158,7 @@ suite_delivery(void)
 {
     const TTest *const tests[] = {
         a_message_is_as_in_the_manual,
+        a_message_of_a_topic_tells_its_facts,
         a_copy_has_no_id,
         the_size_of_a_frame_is_that_of_its_text,
         notices_are_as_in_the_manual,

@@ -392,6 +392,28 @@ START_TEST(attributes_ttl_and_dedupid_go_with_the_message)
 }
 END_TEST
 
+START_TEST(labels_go_with_the_message_and_wrong_ones_are_left_to_a_topic)
+{
+    static const char *const wrong[] = {"7", "null", "\"a b\"", "\"a,b\"",
+                                        "\"\\ud800\""};
+    struct request *r = parse_text(
+        ROLE_PUBLISHER, QUEUE_DISTRIBUTE,
+        "{\"body\":\"b\",\"dedupid\":\"d\",\"kind\":\"\\u006b\",\"topic\":\"a\\/b\"}");
+    ck_assert(slice_equal(blob_slice(r->publish.body), slice_from_text("b")));
+    ck_assert(slice_equal(publish_labels(&r->publish).kind, slice_from_text("k")));
+    ck_assert(slice_equal(publish_labels(&r->publish).path, slice_from_text("a/b")));
+    parse_free(r);
+    for (size_t i = 0; i <= COUNT_OF(wrong); i++) {
+        bool is_wrong = i < COUNT_OF(wrong);
+        r = parse_text(
+            ROLE_PUBLISHER, QUEUE_DISTRIBUTE,
+            fill("{\"body\":\"\",\"kind\":%s}", is_wrong ? wrong[i] : "\"\""));
+        ck_assert(r->code == 0 && r->publish.has_bad_labels == is_wrong);
+        parse_free(r);
+    }
+}
+END_TEST
+
 Suite *
 suite_request_publish(void)
 {
@@ -416,6 +438,7 @@ suite_request_publish(void)
         contexts_have_at_most_256_bytes,
         a_refused_publish_keeps_its_context,
         attributes_ttl_and_dedupid_go_with_the_message,
+        labels_go_with_the_message_and_wrong_ones_are_left_to_a_topic,
     };
     return suite_of("request_publish", tests, COUNT_OF(tests));
 }
