@@ -4,6 +4,7 @@
 #include "broker/inside.h"
 #include "broker/operate.h"
 #include "queue/level.h"
+#include "queue/subscription.h"
 
 #include <string.h>
 
@@ -34,6 +35,15 @@ access_keys_of(const struct state *s)
         access_fill_key(key++, &CONTAINER_OF(n, struct kept_access, in_access)->fields);
     access_keys_sort(set);
     return set;
+}
+
+bool
+access_denies(const struct state *s,
+              const struct queue *q,
+              const struct access_verdict *verdict)
+{
+    bool is_dlq = q != NULL && subscription_of_dlq(s, q) != NULL;
+    return is_dlq ? verdict->denies_dlq : verdict->denies_queue;
 }
 
 static bool

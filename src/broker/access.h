@@ -25,4 +25,9 @@ enum status broker_set_access(struct broker *b,
 enum status
 broker_delete_access(struct broker *b, struct slice id, uint64_t *ret_batch) MUST_USE;
 
+/* Whether a door's verdict denies it, for the kind of queue that q is. q may be NULL. */
+bool access_denies(const struct state *s,
+                   const struct queue *q,
+                   const struct access_verdict *verdict);
+
 #endif

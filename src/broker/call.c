@@ -1,6 +1,7 @@
 /* Calls: see the header. */
 #include "broker/call.h"
 
+#include "broker/access.h"
 #include "broker/dispatch.h"
 #include "broker/effects.h"
 #include "broker/expiry.h"
@@ -8,6 +9,7 @@
 #include "broker/lease.h"
 #include "queue/leased.h"
 #include "queue/level.h"
+#include "queue/subscription.h"
 
 void
 call_answer(struct broker *b, struct call *call, uint64_t tag)
@@ -37,6 +39,13 @@ call_catch_up(struct broker *b, struct part *part)
         expiry_step(b, part);
 }
 
+static bool
+may_browse(const struct broker *b, const struct queue *q, const struct call *call)
+{
+    return call->verb == CALL_RECEIVE && call->verdict.may_browse && q != NULL &&
+           subscription_of_dlq(b->state, q) != NULL;
+}
+
 void
 call_handle(struct broker *b, struct call *call)
 {
@@ -44,12 +53,19 @@ call_handle(struct broker *b, struct call *call)
         call_refuse(b, call, FAILURE_LEVEL);
         return;
     }
+    const struct queue *q =
+        state_queue_by_name(b->state, slice_of(call->queue, call->queue_size));
+    if (access_denies(b->state, q, &call->verdict)) {
+        if (!may_browse(b, q, call)) {
+            call_refuse(b, call, FAILURE_DLQ_RIGHT);
+            return;
+        }
+        call->flags |= CALL_BROWSES;
+    }
     if (call->verb >= CALL_QUEUE_CREATE && call->verb <= CALL_QUEUE_SOURCES) {
         call_queue(b, call);
         return;
     }
-    const struct queue *q =
-        state_queue_by_name(b->state, slice_of(call->queue, call->queue_size));
     if (q == NULL || (q->topic != NULL && call->verb != CALL_SEND)) {
         call_refuse(b, call, q == NULL ? FAILURE_NO_QUEUE : FAILURE_IS_TOPIC);
         return;

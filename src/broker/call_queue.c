@@ -5,6 +5,7 @@
 #include "broker/call.h"
 
 #include "base/mem.h"
+#include "broker/access.h"
 #include "broker/inside.h"
 #include "broker/operate.h"
 
@@ -189,12 +190,17 @@ begins_with(const char *name, struct slice prefix)
 
 /* source_of: only queues whose dead letters go there; NULL: all. */
 static bool
-is_listed(const struct call *call, const struct queue *q, const struct queue *source_of)
+is_listed(const struct state *s,
+          const struct call *call,
+          const struct queue *q,
+          const struct queue *source_of)
 {
+    struct access_verdict verdict;
     if (source_of != NULL && q->settings[SETTING_DEAD_LETTERS_TO] != source_of->number)
         return false;
     return call->viewer == NULL ||
-           access_rights(call->viewer, slice_from_text(q->name)) != 0;
+           (access_judge(call->viewer, slice_from_text(q->name), UINT8_MAX, &verdict) &&
+            !access_denies(s, q, &verdict));
 }
 
 /* In the order of their names. */
@@ -212,7 +218,7 @@ list(struct broker *b, const struct queue *source_of, struct call *call)
         q = next;
     for (; q != NULL && next != NULL && begins_with(q->name, prefix);
          q = state_queue_next(q)) {
-        if (!is_listed(call, q, source_of))
+        if (!is_listed(b->state, call, q, source_of))
             continue;
         call->has_more = left == 0;
         if (left-- == 0)

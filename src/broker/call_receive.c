@@ -84,6 +84,26 @@ show(struct broker *b, const struct queue *q, struct call *call)
     return batch_barrier(b);
 }
 
+/* SQS has neither a peek nor pages, so each call goes on behind the last, in a circle. */
+static uint64_t
+browse(struct broker *b, const struct queue *q, struct call *call)
+{
+    struct uuid *last = &part_of(q)->browsed;
+    struct tree_node *node = message_ids_lower(&q->messages, last, true);
+    if (node == NULL)
+        node = tree_first(&q->messages);
+    for (unsigned left = LIMIT_SWEEP_MESSAGES;
+         node != NULL && takes_more(call) && left > 0; left--, node = tree_next(node)) {
+        const struct message *m = CONTAINER_OF(node, struct message, in_ids);
+        *last = m->id;
+        if (message_is_expired(m, b->clock.time_ms))
+            continue;
+        describe(b, m, &call->messages[call->message_count]);
+        call->messages[call->message_count++].handle.lease = 0;
+    }
+    return batch_barrier(b);
+}
+
 /* A message is ready: as many as there are and it wants. */
 static void
 serve(struct broker *b, const struct queue *q, struct call *call)
@@ -93,8 +113,11 @@ serve(struct broker *b, const struct queue *q, struct call *call)
         call_refuse(b, call, FAILURE_NO_MEMORY);
         return;
     }
-    bool is_peek = call->verb == CALL_PEEK;
-    call_answer(b, call, is_peek ? show(b, q, call) : give(b, q, call));
+    if ((call->flags & CALL_BROWSES) != 0)
+        call_answer(b, call, browse(b, q, call));
+    else
+        call_answer(b, call,
+                    call->verb == CALL_PEEK ? show(b, q, call) : give(b, q, call));
 }
 
 /* --- Waiting --- */
@@ -187,6 +210,8 @@ static bool
 has_any(struct broker *b, const struct queue *q, const struct call *call)
 {
     uint64_t now_ms = b->clock.time_ms;
+    if ((call->flags & CALL_BROWSES) != 0)
+        return q->messages.count > 0;
     return (call->verb == CALL_PEEK ? waiting_ripe(q, NULL, now_ms)
                                     : expiry_next_ready(b, part_of(q), NULL)) != NULL;
 }

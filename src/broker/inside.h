@@ -62,6 +62,7 @@ struct part {
     uint64_t purged_ms;           /* when the last one began; 0: none */
     struct uuid dead_seen;        /* expiry has looked at dead letters up to here */
     struct uuid ttl_seen;         /* and at the others' own times to live */
+    struct uuid browsed;          /* the last message that CALL_BROWSES showed */
     struct list_node in_dirty;    /* linked: there may be something to dispatch */
     struct timer timers[PART_TIMERS];
     struct runner *runners[RUN_KINDS]; /* or NULL */

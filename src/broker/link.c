@@ -1,6 +1,7 @@
 /* Links: their beginning, their credit and their end. dispatch.c gives them messages. */
 #include "broker/link.h"
 
+#include "broker/access.h"
 #include "broker/audit.h"
 #include "broker/client.h"
 #include "broker/dispatch.h"
@@ -45,6 +46,8 @@ find_part(struct broker *b, const struct link_fields *link, struct part **ret_pa
     if (b->state->level < HF_LEVEL_LINKS)
         return FAILURE_LEVEL;
     const struct queue *found = state_queue_by_name(b->state, name);
+    if (access_denies(b->state, found, &link->verdict))
+        return FAILURE_DLQ_RIGHT;
     if (link->is_topic != (found != NULL && found->topic != NULL))
         return link->is_topic ? FAILURE_NO_TOPIC : FAILURE_TOPIC_ADDRESS;
     if (found == NULL) {

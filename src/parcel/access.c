@@ -5,6 +5,7 @@
 #include "parcel/access.h"
 
 #include "base/mem.h"
+#include "queue/record_fields.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -98,6 +99,29 @@ access_rights(const struct access_key *key, struct slice queue)
         if (rule_fits(&key->rules[i], queue))
             sum |= key->rules[i].rights;
     return sum;
+}
+
+bool
+access_judge(const struct access_key *key,
+             struct slice queue,
+             uint8_t needed,
+             struct access_verdict *ret_verdict)
+{
+    const struct slice suffix = slice_from_text(SUBSCRIPTION_DLQ_SUFFIX);
+    unsigned held = access_rights(key, queue);
+    *ret_verdict = (struct access_verdict){.denies_queue = (held & needed) == 0};
+    if (queue.size <= suffix.size ||
+        memcmp(slice_end(queue) - suffix.size, suffix.data, suffix.size) != 0)
+        return !ret_verdict->denies_queue;
+    struct slice subscription = slice_of(queue.data, queue.size - suffix.size);
+    held &= ~(unsigned)ACCESS_CONSUME;
+    held |= access_rights(key, subscription) & (ACCESS_INSPECT | ACCESS_MANAGE);
+    if ((held & ACCESS_MANAGE) != 0)
+        held |= ACCESS_CONSUME;
+    ret_verdict->denies_dlq = (held & needed) == 0;
+    ret_verdict->may_browse = needed == ACCESS_CONSUME && (held & ACCESS_INSPECT) != 0;
+    return !ret_verdict->denies_queue || !ret_verdict->denies_dlq ||
+           ret_verdict->may_browse;
 }
 
 struct access_key *

@@ -69,6 +69,23 @@ const struct access_key *access_key_find(const struct access_keys *set,
                                          struct slice id);
 /* All the rights that a key has on a queue's name, in any of its rules. */
 uint8_t access_rights(const struct access_key *key, struct slice queue);
+
+/* The dead letters of a subscription, NAME.dlq, have rights of their own: inspect and
+ * manage on NAME count there too, and they are consumed by manage, not by consume. Only
+ * the core knows whether a name is such a queue, so a door judges for both cases.
+ * All zero allows everything. */
+struct access_verdict {
+    bool denies_queue;
+    bool denies_dlq;
+    bool may_browse; /* NAME.dlq: a receive that is denied shows messages instead */
+};
+
+/* needed: one of these rights is enough. False: denied, whatever the queue is. */
+bool access_judge(const struct access_key *key,
+                  struct slice queue,
+                  uint8_t needed,
+                  struct access_verdict *ret_verdict) MUST_USE;
+
 /* A copy that says what the key may do, without its secrets. NULL: no memory. */
 struct access_key *access_key_viewer(const struct access_key *key) MUST_USE;
 

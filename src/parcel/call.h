@@ -52,6 +52,8 @@ enum call_flag {
     /* SEND: if one message is wrong by itself (FAILURE_BODY_SIZE and the like), none is
      * taken, and the call has its code. */
     CALL_IS_WHOLE = 1 << 2,
+    /* RECEIVE, set by the core for who may only inspect: no leases, and void handles. */
+    CALL_BROWSES = 1 << 3,
 };
 
 struct call_handle {
@@ -127,6 +129,7 @@ struct call {
     uint8_t queue_size; /* all but LIST */
     char queue[CALL_NAME_BYTES];
     struct actor actor; /* for the audit log; calls about messages need none */
+    struct access_verdict verdict;
 
     /* RECEIVE, PEEK: at most entries messages. */
     bool has_wait;  /* else the queue's wait-secs */

@@ -185,6 +185,9 @@ enum failure_kind {
     X(FAILURE_LISTENERS, 651, FULL, "Too many connections listen for notices.")        \
     X(FAILURE_TOPIC_ADDRESS, 655, ABSENT,                                              \
       "This is a topic: send to topics/NAME, receive from one of its subscriptions.")  \
+    X(FAILURE_DLQ_RIGHT, 656, LOGIN,                                                   \
+      "The access key lacks the right. The dead letters of a subscription are "        \
+      "read with inspect, and taken with manage.")                                     \
     /* Commands of two words, and access keys of administrators */                     \
     X(FAILURE_DENIED, 660, LOGIN, "The login does not have the right to do this.")     \
     X(FAILURE_ARGUMENT, 661, REQUEST, "A field of the command is missing or wrong.")   \

@@ -14,6 +14,7 @@
 #include "base/limits.h"
 #include "base/list.h"
 #include "base/mailbox.h"
+#include "parcel/access.h"
 #include "parcel/failure.h"
 #include "parcel/story.h"
 #include "queue/envelope.h"
@@ -249,6 +250,7 @@ struct link_fields {
     bool is_topic;   /* the client takes it for one */
     bool may_create; /* the queue, if it is not there */
     bool is_taking;  /* a subscriber's messages are gone when they are given */
+    struct access_verdict verdict;
 };
 
 struct login_fields {

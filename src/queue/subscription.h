@@ -20,8 +20,6 @@
 #include "queue/envelope.h"
 #include "queue/state.h"
 
-#define SUBSCRIPTION_DLQ_SUFFIX ".dlq"
-
 struct subscription {
     struct list_node in_topic; /* while its queue is in the state */
     struct queue *queue;

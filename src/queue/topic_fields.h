@@ -6,6 +6,8 @@
 #include "base/limits.h"
 #include "queue/message_fields.h"
 
+#define SUBSCRIPTION_DLQ_SUFFIX ".dlq"
+
 /* A place between two messages of a topic: before the message of that sequence number. */
 struct cursor {
     uint64_t position; /* in the archive */

@@ -8,5 +8,6 @@ tests_unit_test_amqp_SOURCES = $(AMQP_RIG) \
 	tests/unit/amqp/test_connection.c \
 	tests/unit/amqp/test_consumer.c \
 	tests/unit/amqp/test_content.c \
-	tests/unit/amqp/test_producer.c
+	tests/unit/amqp/test_producer.c \
+	tests/unit/amqp/test_topics.c
 tests_unit_test_amqp_LDADD = src/broker/libbroker.a $(AMQP_LIBS) $(UNIT_LIBS)

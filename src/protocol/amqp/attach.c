@@ -170,16 +170,24 @@ read_our_end(const struct attach *attach, struct amqp_link *link)
     return read_address(address.data, link);
 }
 
+/* The door never learns which half of a verdict the broker went by, so a link ends when
+ * either becomes stricter. */
 struct amqp_error
-amqp_check_right(const struct amqp *a, const struct amqp_link *link)
+amqp_check_right(const struct amqp *a, struct amqp_link *link)
 {
     if (a->identity.id_size == 0)
         return AMQP_FINE;
     const struct access_key *key =
         access_key_find(a->tools->keys, slice_of(a->identity.id, a->identity.id_size));
-    uint8_t rights = key == NULL ? 0 : access_rights(key, slice_from_text(link->queue));
-    if ((rights & (link->is_producer ? ACCESS_PUBLISH : ACCESS_CONSUME)) != 0)
-        return AMQP_FINE;
+    uint8_t needed = link->is_producer ? ACCESS_PUBLISH : ACCESS_CONSUME;
+    struct access_verdict now;
+    if (key != NULL && access_judge(key, slice_from_text(link->queue), needed, &now)) {
+        if (link->login == NULL)
+            link->verdict = now;
+        if (now.denies_queue <= link->verdict.denies_queue &&
+            now.denies_dlq <= link->verdict.denies_dlq)
+            return AMQP_FINE;
+    }
     return AMQP_BECAUSE("unauthorized-access",
                         link->is_producer
                             ? "The access key may not publish to this queue."
@@ -198,6 +206,7 @@ ask_broker(struct amqp *a, struct amqp_link *link, struct slice performative)
     memcpy(fields->name, link->queue, fields->name_size);
     actor_set(&fields->actor, a->identity.id_size > 0 ? ACTOR_KEY : ACTOR_ANONYMOUS,
               VIA_AMQP, slice_of(a->identity.id, a->identity.id_size));
+    fields->verdict = link->verdict;
     fields->is_topic = link->is_topic;
     fields->may_create = a->tools->options.may_create;
     fields->is_taking = link->is_presettled;

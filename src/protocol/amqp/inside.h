@@ -78,6 +78,7 @@ struct amqp_link {
     uint32_t credit;
     uint64_t max_message_bytes; /* that its receiving end takes; 0: any */
     char queue[LIMIT_QUEUE_NAME_BYTES + 1];
+    struct access_verdict verdict; /* with which the broker was asked */
 
     /* A producer's. */
     bool is_within; /* more frames of a transfer are to come */
@@ -197,7 +198,7 @@ void amqp_on_attach(struct amqp *a,
 void
 amqp_attach_answered(struct amqp *a, struct amqp_link *link, const struct reply *reply);
 /* Why the connection's key may not have this link, if it may not. */
-struct amqp_error amqp_check_right(const struct amqp *a, const struct amqp_link *link);
+struct amqp_error amqp_check_right(const struct amqp *a, struct amqp_link *link);
 
 /* --- producer.c --- */
 

@@ -71,6 +71,7 @@ struct smq_ask {
     struct slice queue; /* empty: a list of them */
     char queue_name[CALL_NAME_BYTES];
     struct smq_query query;
+    struct access_verdict verdict;
     struct smq_fault fault;
 };
 

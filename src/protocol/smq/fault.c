@@ -65,6 +65,9 @@ smq_fault_of(uint16_t failure)
         snprintf(fault.text, sizeof(fault.text),
                  "The MessageBody is longer than the queue's MaximumMessageSize.");
         break;
+    case FAILURE_DLQ_RIGHT:
+        fault.code = SMQ_DENIED;
+        break;
     case FAILURE_LABELS:
     case FAILURE_IS_TOPIC:
     case FAILURE_IN_USE:

@@ -159,7 +159,7 @@ understand(struct smq_ask *a)
     if (code == SMQ_NONE && has_queue)
         code = read_queue(a, queue);
     if (code == SMQ_NONE && has_queue &&
-        (access_rights(a->key, a->queue) & operations[a->operation].rights) == 0)
+        !access_judge(a->key, a->queue, operations[a->operation].rights, &a->verdict))
         code = SMQ_DENIED;
     return code;
 }
@@ -218,6 +218,8 @@ make_call(struct smq_ask *a, struct smq_notes *notes)
         call = ask_for_queue(a, notes);
     if (call == NULL && a->fault.code == SMQ_NONE)
         a->fault.code = SMQ_INTERNAL; /* no memory */
+    if (call != NULL)
+        call->verdict = a->verdict;
     return call;
 }
 

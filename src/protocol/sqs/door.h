@@ -56,6 +56,7 @@ struct asking {
     struct sqs_tools *tools;
     struct sqs_input *in;
     struct signer signer;
+    struct access_verdict verdict;
     struct slice queue; /* that it is about; empty for ListQueues */
     bool is_fifo;       /* by its name */
     uint32_t wanted;    /* for struct sqs_notes */

@@ -139,6 +139,8 @@ fault_of_code(uint16_t code)
         return sqs_refuse(FAULT_UNSUPPORTED, failure_text(code));
     case FAILURE_DAY_LIMIT:
         return sqs_refuse(FAULT_OVER_LIMIT, failure_text(code));
+    case FAILURE_DLQ_RIGHT:
+        return sqs_refuse(FAULT_DENIED, failure_text(code));
     case FAILURE_LABELS:
         return sqs_refuse(FAULT_PARAMETER, failure_text(code));
     default:

@@ -312,7 +312,8 @@ check_queue(struct asking *a)
                           : place == IN_SOURCE              ? FAULT_NO_RESOURCE
                                                             : FAULT_NO_QUEUE,
                           NULL);
-    if ((access_rights(a->signer.key, a->queue) & actions[a->in->action].rights) == 0)
+    if (!access_judge(a->signer.key, a->queue, actions[a->in->action].rights,
+                      &a->verdict))
         return sqs_refuse(FAULT_DENIED, NULL);
     return sqs_fine();
 }
@@ -369,6 +370,8 @@ ask(struct http_exchange *x)
         write_notes(&a, is_xml);
         if (asked.call == NULL)
             answer_for(x, a.queue, NULL);
+        else
+            asked.call->verdict = a.verdict;
     }
     call_set_actor(asked.call, a.signer.key, VIA_SQS);
     bytes_fini(&a.more);

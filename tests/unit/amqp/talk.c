@@ -1,6 +1,7 @@
 /* Talk: a protocol header is heard as AMQP and its id, an empty frame as EMPTY. */
 #include "tests/unit/amqp/talk.h"
 
+#include "broker/topics.h"
 #include "tests/unit/amqp/notation.h"
 
 #include <fnmatch.h>
@@ -99,4 +100,14 @@ struct queue *
 demo(void)
 {
     return world_queue(&rig.world);
+}
+
+void
+create_news_and_cms(void)
+{
+    struct subscription_spec spec = {.topic = slice_from_text("news")};
+    world_spec(&spec.queue, "news");
+    ck_assert_uint_eq(broker_create_topic(rig.world.b, &spec.queue), 0);
+    world_spec(&spec.queue, "cms");
+    ck_assert_uint_eq(broker_create_subscription(rig.world.b, &spec), 0);
 }

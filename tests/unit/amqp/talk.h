@@ -28,10 +28,13 @@ bool fits(const char *pattern, const char *text);
 void talk_begin(void);
 void talk_end(void);
 struct queue *demo(void);
+/* A topic and its subscription. */
+void create_news_and_cms(void);
 
 Suite *suite_connection(void);
 Suite *suite_consumer(void);
 Suite *suite_content(void);
 Suite *suite_producer(void);
+Suite *suite_topics(void);
 
 #endif

@@ -64,6 +64,22 @@ START_TEST(only_a_secret_or_a_certificate_logs_in)
 }
 END_TEST
 
+START_TEST(D6_a_receiver_of_dead_letters_ends_with_the_right_manage)
+{
+    reconnect(true, 3);
+    create_news_and_cms();
+    rig_set_key(&rig, "secret", "", "*:consume cms:manage");
+    say(PLAIN);
+    say_header(0);
+    hear();
+    say("OPEN('c'); BEGIN(_ 0 9 9); ATTACH('r' 1 yes _ _ SOURCE('queues/cms.dlq'))");
+    EXPECT("OPEN(*); BEGIN(*); ATTACH(*)");
+    rig_set_key(&rig, "secret", "", "*:consume cms:inspect");
+    say("ATTACH('q' 2 yes _ _ SOURCE('queues/cms.dlq'))");
+    EXPECT("DETACH(1 yes amqp:unauth*); ATTACH(*); DETACH(2 yes amqp:unauth*)");
+}
+END_TEST
+
 START_TEST(a_connection_may_do_what_its_key_may_do_now)
 {
     reconnect(true, 3);
@@ -207,6 +223,7 @@ suite_connection(void)
     tcase_add_test(tc, a_header_that_is_not_taken_is_answered_with_the_right_one);
     tcase_add_loop_test(tc, only_a_secret_or_a_certificate_logs_in, 0,
                         sizeof logins / sizeof logins[0]);
+    tcase_add_test(tc, D6_a_receiver_of_dead_letters_ends_with_the_right_manage);
     tcase_add_test(tc, a_connection_may_do_what_its_key_may_do_now);
     tcase_add_loop_test(
         tc, a_refused_link_is_answered_and_detached_and_its_handle_is_free_again, 0,
