@@ -55,6 +55,8 @@ put_option(struct bytes *out, const struct option_info *info, const char *help)
 static void
 put_options(struct bytes *out, const struct ctl_command *c)
 {
+    const char *topic_help =
+        (c->options & OPT(KIND)) != 0 ? "for a topic: the path of the message" : NULL;
     uint64_t set = table_options(c);
     for (int i = 0; i < OPTION_IDS; i++)
         if ((set & UINT64_C(1) << i) != 0)
@@ -62,6 +64,7 @@ put_options(struct bytes *out, const struct ctl_command *c)
                        i == OPTION_COUNT    ? c->count_help
                        : i == OPTION_FILTER ? c->filter_help
                        : i == OPTION_TO     ? c->to_help
+                       : i == OPTION_TOPIC  ? topic_help
                                             : NULL);
 }
 

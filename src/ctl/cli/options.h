@@ -60,6 +60,7 @@
     X(PRIORITY, NUMBER, priority, "priority", "N", 1, 16, OWN, "1 goes first, 16 last (8)") \
     X(TTL, NUMBER, ttl_secs, "ttl", "SECS", 1, 4294967, OWN, "until it expires") \
     X(KEY, TEXT, key, "key", "KEY", 0, 0, NODE, "the publisher's key") \
+    X(KIND, TEXT, kind, "kind", "KIND", 0, 0, OWN, "for a topic: the kind of the message") \
     X(BINARY, FLAG, is_binary, "binary", NULL, 0, 0, OWN, "any bytes rather than text") \
     X(COPY, FLAG, is_copy, "copy", NULL, 0, 0, OWN, "the copy queue") \
     X(CAPACITY, NUMBER, capacity, "capacity", "N", 1, 1024, OWN, "how many may be held (256)") \
@@ -86,7 +87,8 @@ enum option_id {
 
 /* What a message is published with. */
 #define MESSAGE_OPTIONS                                                                \
-    (OPT(DURABILITY) | OPT(DELAY) | OPT(PRIORITY) | OPT(TTL) | OPT(KEY) | OPT(BINARY))
+    (OPT(DURABILITY) | OPT(DELAY) | OPT(PRIORITY) | OPT(TTL) | OPT(KEY) | OPT(KIND) |  \
+     OPT(TOPIC) | OPT(BINARY))
 
 enum option_type {
     OPTION_TYPE_FLAG,

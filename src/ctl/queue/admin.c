@@ -127,8 +127,10 @@ put_message_field(const struct json_member *m, struct bytes *out)
     int64_t secs = 0;
     bool is_whole = json_plain_integer(m->value, &secs) == ST_OK && secs > 0;
     bytes_printf(out, "%-12.*s ", (int)m->key.size, (const char *)m->key.data);
-    if (is_whole && slice_equal(m->key, slice_from_text("recdat"))) {
-        terminal_time((uint64_t)secs, text);
+    bool is_ms = slice_equal(m->key, slice_from_text("accepted_at")) ||
+                 slice_equal(m->key, slice_from_text("dead_at"));
+    if (is_whole && (is_ms || slice_equal(m->key, slice_from_text("recdat")))) {
+        terminal_time((uint64_t)secs / (is_ms ? 1000 : 1), text);
         bytes_printf(out, "%s UTC\n", text);
     } else if (is_whole && slice_equal(m->key, slice_from_text("delay"))) {
         terminal_duration((uint64_t)secs, text);

@@ -56,6 +56,10 @@ publish_text(const struct options *o,
         put_numbers(o, &w);
         if (o->key != NULL)
             json_put_string(&w, "publisherkey", o->key);
+        if (o->kind != NULL)
+            json_put_string(&w, "kind", o->kind);
+        if (o->topic != NULL)
+            json_put_string(&w, "topic", o->topic);
     }
     json_object_end(&w);
     bytes_fini(&encoded);
