@@ -112,10 +112,13 @@ needed_for(enum admin_command command)
 bool
 rights_allow(const struct broker *b, const struct client *c, enum admin_command command)
 {
+    const struct queue *q = c->part->queue;
+    struct access_verdict verdict;
     struct access_key key;
     if (c->key_login == NULL)
         return true;
     rights_of(b, c, &key);
-    return (access_rights(&key, slice_from_text(c->part->queue->name)) &
-            needed_for(command)) != 0;
+    return access_judge(&key, slice_from_text(q->name), needed_for(command),
+                        &verdict) &&
+           !access_denies(b->state, q, &verdict);
 }

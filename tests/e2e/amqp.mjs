@@ -84,8 +84,8 @@ export class Connection extends Endpoint {
     this.socket.on("error", () => {});
   }
 
-  sender(queue) {
-    return this.#attach(new Sender(), this.rhea.open_sender(`queues/${queue}`), "sender", "target");
+  sender(queue, prefix = "queues") {
+    return this.#attach(new Sender(), this.rhea.open_sender(`${prefix}/${queue}`), "sender", "target");
   }
 
   /** It has no credit unless the options, which are rhea's, give it some. */
