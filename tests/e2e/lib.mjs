@@ -104,6 +104,11 @@ export class Cluster {
     }
   }
 
+  /** Of the nodes as they run now. */
+  pids() {
+    return this.info.nodes.map(({ id }) => Number(readFileSync(join(this.dir, `node${id}`, "pid"), "utf8")));
+  }
+
   /** Waits until there is a leader, another one than that. */
   async waitLeader(not = 0) {
     return until(() => {
