@@ -10,12 +10,19 @@ tests_bench_bench_leases_SOURCES = tests/bench/leases.c \
 	tests/unit/broker/world.c tests/unit/broker/world.h
 tests_bench_bench_leases_LDADD = $(BROKER_LIBS)
 
+check_PROGRAMS += tests/bench/bench-fanout
+tests_bench_bench_fanout_SOURCES = tests/bench/fanout.c \
+	tests/unit/broker/world.c tests/unit/broker/world.h
+tests_bench_bench_fanout_LDADD = $(BROKER_LIBS)
+
 # All of them, about twenty minutes; BENCH=--short for three. Nodes and load want the machine for themselves.
 .PHONY: bench
-bench: all tests/bench/bench-message tests/bench/bench-leases
+bench: all tests/bench/bench-message tests/bench/bench-leases tests/bench/bench-fanout tests/drills/stories
 	tests/bench/bench-message
 	HOLDFAST_BIN=$(abs_builddir) $(srcdir)/tests/bench/instructions
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/growth.mjs $(BENCH)
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/gaps.mjs $(if $(BENCH),5,50)
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/doors.mjs $(BENCH)
 	tests/bench/bench-leases $(if $(BENCH),100000)
+	tests/bench/bench-fanout
+	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/archive.mjs $(BENCH)

@@ -1,0 +1,150 @@
+/* What one publish to a topic costs with 1, 10, 100 and 1,000 subscriptions:
+ *
+ *   bench-fanout [SIZE]
+ *
+ * Bodies have SIZE bytes (default 1024), and nobody consumes. Prints for one publish the
+ * processor time of a leader and a follower together, and the bytes of log, of one node's
+ * heap and of its image; each also as a ratio to one subscription. One thread, without
+ * sockets and disk. */
+#include "broker/topics.h"
+#include "parcel/call.h"
+#include "queue/image.h"
+#include "queue/level.h"
+#include "tests/unit/broker/world.h"
+
+#include <assert.h>
+#include <malloc.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <time.h>
+
+#define COPIES        500000
+#define MESSAGES_MOST 20000
+#define BATCH         10
+#define KEYS          100
+#define ROUNDS        5
+#define SIZE_MOST     4096
+
+enum column { PROCESSOR_US, LOG_BYTES, HEAP_BYTES, IMAGE_BYTES, COLUMNS };
+
+static void
+make_topic(struct world *w, unsigned subscriptions)
+{
+    struct subscription_spec spec = {.topic = slice_from_text("news")};
+    uint64_t batch;
+    enum status status = broker_raise_level(w->b, HF_LEVEL_NOW, &batch);
+    world_spec(&spec.queue, "news");
+    unsigned code = broker_create_topic(w->b, &spec.queue);
+    for (unsigned i = 0; code == 0 && i < subscriptions; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "s%u", i);
+        world_spec(&spec.queue, name);
+        subscription_defaults(spec.queue.settings);
+        code = broker_create_subscription(w->b, &spec);
+        world_commit(w);
+    }
+    assert(status == ST_OK && code == 0);
+}
+
+/* Gives the bytes of log. */
+static size_t
+publish_batch(struct world *w, unsigned first, struct slice body)
+{
+    struct call *call = call_new(CALL_SEND, 1, slice_from_text("news"), BATCH);
+    assert(call != NULL);
+    for (unsigned i = 0; i < BATCH; i++) {
+        char key[16];
+        (void)snprintf(key, sizeof key, "story-%u", (first + i) % KEYS);
+        struct publish_parts parts = {.body = body, .key = slice_from_text(key)};
+        call->send[i].publish.fields.type = BODY_TEXT;
+        if (!publish_set_parts(&call->send[i].publish, &parts))
+            abort();
+    }
+    broker_handle(w->b, &call->parcel);
+    size_t size = 0;
+    bool is_sync;
+    for (const struct world_entry *e; (e = world_take(w, &is_sync)) != NULL;)
+        size += e->blob->size;
+    world_commit(w);
+    (void)world_drain(w);
+    return size;
+}
+
+static double
+image_bytes(struct state *s)
+{
+    double size = 0;
+    struct image *image = image_begin(s);
+    while (!image_is_done(image)) {
+        image_step(image, 1000);
+        for (struct blob *piece; (piece = image_next(image)) != NULL; blob_put(piece))
+            size += piece->size;
+    }
+    image_end(image);
+    return size;
+}
+
+/* The world has two states. */
+static double
+heap_bytes(void)
+{
+    struct mallinfo2 info = mallinfo2();
+    return (double)(info.uordblks + info.hblkhd) / 2;
+}
+
+static void
+measure(unsigned subscriptions, struct slice body, double ret[COLUMNS])
+{
+    static struct world w;
+    unsigned count = MIN(COPIES / subscriptions, MESSAGES_MOST);
+    world_init(&w, 1);
+    world_lead(&w);
+    make_topic(&w, subscriptions);
+    ret[IMAGE_BYTES] = -image_bytes(w.other);
+    ret[HEAP_BYTES] = -heap_bytes();
+    ret[LOG_BYTES] = 0;
+    clock_t begin = clock();
+    for (unsigned i = 0; i < count; i += BATCH)
+        ret[LOG_BYTES] += (double)publish_batch(&w, i, body);
+    ret[PROCESSOR_US] = (double)(clock() - begin) * 1e6 / CLOCKS_PER_SEC;
+    ret[HEAP_BYTES] += heap_bytes();
+    ret[IMAGE_BYTES] += image_bytes(w.other);
+    assert(state_queue_by_name(w.other, slice_from_text("s0"))->counts.messages ==
+           count);
+    for (unsigned i = 0; i < COLUMNS; i++)
+        ret[i] /= count;
+    world_fini(&w);
+}
+
+int
+main(int argc, char **argv)
+{
+    static char text[SIZE_MOST];
+    double one[COLUMNS];
+    size_t size = argc > 1 ? strtoul(argv[1], NULL, 10) : 1024;
+    if (size == 0 || size > SIZE_MOST) {
+        (void)fprintf(stderr, "usage: bench-fanout [1 to %d]\n", SIZE_MOST);
+        return 2;
+    }
+    memset(text, 'x', size);
+    printf("%13s%20s%20s%20s%20s\n", "subscriptions", "us, ratio", "log, ratio",
+           "heap, ratio", "image, ratio");
+    for (unsigned count = 1; count <= 1000; count *= 10) {
+        double best[COLUMNS];
+        for (unsigned round = 0; round < ROUNDS; round++) {
+            double now[COLUMNS];
+            measure(count, slice_of(text, size), now);
+            if (round == 0 || now[PROCESSOR_US] < best[PROCESSOR_US])
+                memcpy(best, now, sizeof best);
+        }
+        if (count == 1)
+            memcpy(one, best, sizeof one);
+        printf("%13u", count);
+        for (unsigned i = 0; i < COLUMNS; i++)
+            printf("%12.1f%8.2f", best[i], best[i] / one[i]);
+        printf("\n");
+    }
+    return 0;
+}
