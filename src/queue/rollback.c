@@ -211,9 +211,8 @@ journal_commit(struct state *s, uint64_t index)
 {
     assert(s->journal != NULL);
     for (size_t left = journal_committed(s->journal, index); left > 0; left--) {
-        struct note note = *journal_oldest(s->journal);
+        forget(s, journal_oldest(s->journal));
         journal_drop_oldest(s->journal);
-        forget(s, &note);
     }
 }
 
