@@ -416,7 +416,7 @@ replica_end_turn(struct replica *r, uint64_t now_ms)
     try_epoch(r);
     replica_go_on_restoring(r);
     try_begin_image(r);
-    bool is_archived = r->archiving.synced == r->archiving.syncs; /* P5 */
+    bool is_archived = r->archiving.synced == r->archiving.syncs; /* P5, TRIM */
     if (imaging_go_on(&r->imaging, r->rlog, is_archived))
         replica_event(r, "snapshot.encoded", r->imaging.index);
     if (r->archiving.is_active)

@@ -44,6 +44,7 @@ enum broken {
     BROKEN_STAND_BY,
     BROKEN_DEMOTED,
     BROKEN_EPOCH,
+    BROKEN_TRIM,
     BROKEN_CHAIN, /* and the nodes alone may notice that their chains differ */
 
     BROKEN_SYNC,   /* disk: says synced when it has only written */

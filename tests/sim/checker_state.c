@@ -372,6 +372,7 @@ checker_finish(struct checker *k, struct sim *s)
     if (!sim_operator_is_idle(s))
         sim_violation(s, "the end: a change of members is not done");
     check_convergence(s, leader);
+    sim_archives_finish(s);
     for (uint32_t i = 1; i <= s->node_count; i++)
         if (s->nodes[i].is_alive)
             checker_node(k, s, &s->nodes[i]);

@@ -112,6 +112,13 @@ static const struct mutant mutants[] = {
      .what = "synced is said when it is written",
      .broken = BROKEN_SYNC},
     /* The node. */
+    /* One node is away, and the two others lose power when their snapshots are stored. */
+    {.name = "trim",
+     .what = "the log is trimmed before the archives have synced",
+     .broken = BROKEN_TRIM,
+     .plan = "1000 kill f1 5000, 1000 sluggish all 5000 1, 2000/stored crash it 2000, "
+             "2000/stored*2 crash all 200",
+     .needs_chaos = true},
     {.name = "frozen",
      .what = "a leader that was stopped speaks at once",
      .broken = BROKEN_FROZEN},

@@ -362,7 +362,6 @@ sim_run(const struct sim_options *options, struct sim_result *ret_result)
     sim_push(s, heal_us + SIM_QUIET_US, &(struct sim_event){.type = EVENT_END});
     run_events(s);
     checker_finish(s->checker, s);
-    sim_archives_finish(s);
     s->counts.virtual_ms = s->now_us / 1000;
     s->counts.events = s->event_count;
     s->counts.entries = oracle_entries(s->oracle);
