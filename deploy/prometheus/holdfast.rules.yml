@@ -81,6 +81,22 @@ groups:
           summary: The disk of {{ $labels.instance }} has no room for more log
           description: Publishers get 502 while a majority is full; acknowledging goes on out of a reserve. Make room, it recovers by itself.
 
+      - alert: HoldfastArchiveLost
+        expr: max(holdfast_archive_lost_segments) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No node has some segments of an archive
+          description: Replays and subscriptions that catch up stop there. holdfastctl archive status names the files and says what to do.
+
+      - alert: HoldfastArchiveIncomplete
+        expr: holdfast_archive_missing_segments > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} lacks segments of the archives'
+          description: It is new, its disk has no room, or the node that has them is down. See holdfastctl archive status.
+
       - alert: HoldfastDiskSlow
         expr: holdfast_disk_slow == 1
         for: 1m

@@ -9,6 +9,7 @@
 #include "queue/subscription.h"
 #include "queue/topic.h"
 #include "queue/waiting.h"
+#include "replica/archiving.h"
 
 #include <assert.h>
 #include <string.h>
@@ -169,6 +170,8 @@ metrics_take(struct node *n)
     m->started_ms = n->started_ms;
     replica_get_status(n->replica, &m->replica);
     m->agreed_index = replica_agreed_index(n->replica);
+    m->archive = *archiving_status(n->replica);
+    m->archive_shed_bytes = archiving_shed_bytes(n->replica);
     disk_get_status(n->disk, &m->disk);
     net_get_counts(n->net, &m->net);
     m->memory = n->memory;

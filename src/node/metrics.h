@@ -83,6 +83,8 @@ struct metrics {
     struct replica_status replica;
     uint64_t agreed_index; /* replica_agreed_index() */
     struct disk_status disk;
+    struct archive_status archive;
+    uint64_t archive_shed_bytes;
     struct net_counts net;
     struct memory memory;
     bool is_memory_short;
@@ -112,8 +114,9 @@ const char *metrics_not_ready(const struct metrics *m);
 void metrics_text(const struct metrics *m,
                   const struct process_status *process,
                   struct bytes *out);
-/* A part of it. */
+/* Parts of it. */
 void metrics_put_topics(struct prom *p, const struct metrics *m);
+void metrics_put_archives(struct prom *p, const struct metrics *m);
 /* The document of /status. */
 void metrics_json(const struct metrics *m, struct bytes *out);
 

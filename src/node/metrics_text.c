@@ -457,6 +457,7 @@ metrics_text(const struct metrics *m,
     put_build(&p, m);
     put_raft(&p, m);
     put_disk(&p, m);
+    metrics_put_archives(&p, m);
     put_net(&p, m);
     put_queues(&p, m);
     metrics_put_topics(&p, m);
