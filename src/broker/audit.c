@@ -312,18 +312,26 @@ audit_run(struct broker *b, const struct queue *q, const struct queue_run *run)
 /* --- What nobody has asked for --- */
 
 void
+audit_trim(struct broker *b,
+           const struct queue *q,
+           enum event_action action,
+           uint64_t size_bytes)
+{
+    struct draft d;
+    begin(b, &d, action, q);
+    json_put_u64(&d.w, "bytes", size_bytes);
+    json_put_u64(&d.w, "since_ms", q->topic->since_ms);
+    finish(b, &d);
+}
+
+void
 audit_shed(struct broker *b)
 {
     broker_set_actor(b, NULL);
     LIST_FOREACH (node, &b->state->queues) {
         struct part *part = part_of(CONTAINER_OF(node, struct queue, in_state));
-        struct draft d;
-        if (part->shed_bytes == 0)
-            continue;
-        begin(b, &d, EVENT_SHED, part->queue);
-        json_put_u64(&d.w, "bytes", part->shed_bytes);
-        json_put_u64(&d.w, "since_ms", part->queue->topic->since_ms);
-        finish(b, &d);
+        if (part->shed_bytes > 0)
+            audit_trim(b, part->queue, EVENT_SHED, part->shed_bytes);
         part->shed_bytes = 0;
     }
 }

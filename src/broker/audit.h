@@ -36,6 +36,11 @@ void audit_sweep(struct broker *b,
 void audit_run(struct broker *b, const struct queue *q, const struct queue_run *run);
 /* Archives have made room on the disks: an event for each part with shed_bytes. */
 void audit_shed(struct broker *b);
+/* EVENT_SHED or EVENT_DROP of one topic, once it is applied. */
+void audit_trim(struct broker *b,
+                const struct queue *q,
+                enum event_action action,
+                uint64_t size_bytes);
 
 /* Dead letters and missed messages: the first notice at once, then one in notice-secs for
  * all that came meanwhile. Sets the part's timer if there is something to tell. */

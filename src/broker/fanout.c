@@ -141,6 +141,20 @@ fanout_trim(struct broker *b, struct part *part)
         drop_segments(b, q, count);
 }
 
+void
+broker_drop_segments(struct broker *b, uint32_t topic, uint32_t count)
+{
+    struct queue *q = state_queue(b->state, topic);
+    uint64_t before = topic_archive_bytes(q->topic);
+    assert(b->is_leading && count > 0);
+    batch_pin(b);
+    for (; count > LIMIT_SWEEP_MESSAGES; count -= LIMIT_SWEEP_MESSAGES)
+        drop_segments(b, q, LIMIT_SWEEP_MESSAGES);
+    drop_segments(b, q, count);
+    audit_trim(b, q, EVENT_DROP, before - topic_archive_bytes(q->topic));
+    batch_unpin(b);
+}
+
 /* The topic that has the oldest segment of all, or NULL. */
 static struct queue *
 find_oldest(const struct state *s)

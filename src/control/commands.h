@@ -27,6 +27,8 @@ struct command_info {
 };
 
 extern const struct command_info COMMANDS_ADMIN[];    /* commands_admin.c */
+extern const struct command_info COMMANDS_ARCHIVE[];  /* commands_archive.c */
+extern const struct command_info COMMANDS_SCAN[];     /* commands_archive_read.c */
 extern const struct command_info COMMANDS_BACKUP[];   /* commands_backup.c */
 extern const struct command_info COMMANDS_CLUSTER[];  /* commands_cluster.c */
 extern const struct command_info COMMANDS_CREATE[];   /* commands_create.c */

@@ -333,7 +333,9 @@ command_login_name(const char *queue,
 bool
 command_read_time(struct command *command, const char *text, uint64_t *ret_ms)
 {
-    uint64_t now_ms = broker_cluster_time_ms(replica_broker(command->node->replica));
+    const struct broker *b = replica_broker(command->node->replica);
+    /* A follower's cluster time stands still between two entries. */
+    uint64_t now_ms = broker_is_leading(b) ? broker_cluster_time_ms(b) : node_wall_ms();
     uint64_t ms = 0;
     if (text != NULL && calendar_parse(text, now_ms, &ms) != ST_OK) {
         command_fail(command, EXIT_USAGE,

@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/version.h"
+#include "control/backup_archive.h"
 #include "control/backup_file.h"
 #include "control/commands.h"
 #include "control/stream.h"
@@ -164,7 +165,7 @@ tell(struct backup *b, uint64_t now_ms)
     json_put_string(&w, "stage", b->stage == BACKUP_IMAGING ? "snapshot" : "waiting");
     json_put_u64(&w, "bytes", b->bytes);
     json_object_end(&w);
-    command->progress_cb(command->done_ctx, slice_of(json.data, json.size));
+    (void)command->progress_cb(command->done_ctx, slice_of(json.data, json.size));
     bytes_fini(&json);
 }
 
@@ -299,5 +300,7 @@ run_position(struct command *command)
 const struct command_info COMMANDS_BACKUP[] = {
     {"backup", "stream", COMMAND_HERE, 0, 0, run_stream, "backup stream"},
     {"backup", NODES_ASK, COMMAND_AT_LEADER, 0, 0, run_position, "backup position"},
+    {"backup", "archive", COMMAND_HERE, 0, 2, backup_archive_run,
+     "backup archive [--queue NAME]"},
     {.noun = NULL},
 };

@@ -4,6 +4,7 @@
 #include "base/json.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "control/archive_task.h"
 #include "control/command.h"
 #include "control/errands.h"
 #include "control/stream.h"
@@ -167,19 +168,20 @@ written_cb(uv_write_t *write, int status)
 }
 
 /* How far a long command has come. */
-static void
+static bool
 client_progress_cb(void *ctx, struct slice json)
 {
     struct client *client = ctx;
     struct bytes line = {0};
     struct json_writer w;
     if (client->is_closing || client->is_writing)
-        return; /* a client that does not read needs none */
+        return !client->is_closing; /* a client that does not read needs none */
     json_write_begin(&w, &line);
     json_object_begin(&w, NULL);
     json_put_raw(&w, "progress", json);
     json_object_end(&w);
     client_write(client, &line);
+    return true;
 }
 
 static void
@@ -362,6 +364,7 @@ void
 control_close(struct control *c)
 {
     backup_stop(c->node);
+    archive_tasks_stop(c->node);
     errands_end(&c->errands);
     LIST_FOREACH_SAFE (node, &c->clients) {
         client_close(CONTAINER_OF(node, struct client, link));
@@ -380,5 +383,6 @@ control_turn(struct control *c, uint64_t now_ms)
             client_close(client);
     }
     backup_turn(c->node, now_ms);
+    archive_tasks_turn(c->node, now_ms);
     errands_turn(&c->errands, now_ms);
 }

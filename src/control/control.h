@@ -57,7 +57,8 @@ struct command {
     void *job;                     /* of who runs it; freed with the command */
     struct control_stream *stream; /* what follows the answer; owned; NULL: nothing */
     void (*done_cb)(void *ctx, struct command *command);
-    void (*progress_cb)(void *ctx, struct slice json); /* or NULL */
+    /* Or NULL. False: nobody waits for the answer any more. */
+    bool (*progress_cb)(void *ctx, struct slice json);
     void *done_ctx;
 };
 

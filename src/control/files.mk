@@ -1,11 +1,15 @@
 # What holdfastctl asks of a running node.
 noinst_LIBRARIES += src/control/libcontrol.a
 src_control_libcontrol_a_SOURCES = \
+	src/control/archive_task.c src/control/archive_task.h \
+	src/control/backup_archive.c src/control/backup_archive.h \
 	src/control/backup_file.c src/control/backup_file.h \
 	src/control/caller.c src/control/caller.h \
 	src/control/command.c src/control/command.h \
 	src/control/commands.c src/control/commands.h \
 	src/control/commands_admin.c \
+	src/control/commands_archive.c \
+	src/control/commands_archive_read.c \
 	src/control/commands_args.c src/control/commands_args.h \
 	src/control/commands_backup.c \
 	src/control/commands_bulk.c src/control/commands_bulk.h \

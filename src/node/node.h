@@ -18,6 +18,7 @@
 
 #include <uv.h>
 
+struct archive_task;
 struct archive_thread;
 struct backup;
 struct control;
@@ -49,6 +50,7 @@ struct node {
     struct net *net;
     struct auth *auth;
     struct control *control;
+    struct archive_task *archive_tasks;
     struct backup *backup; /* being taken, or NULL */
     uint32_t origin; /* of what the data directory was restored from; 0: it was not */
     struct pages *pages; /* or NULL: no http-listen */

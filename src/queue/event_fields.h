@@ -78,7 +78,8 @@ enum events_list {
     X(EVENT_RUN_END, "run.end", EVENTS_AUDIT | EVENTS_NOTICES) \
     X(EVENT_SHED, "archive.shed", EVENTS_AUDIT | EVENTS_NOTICES) \
     X(EVENT_DEAD_LETTERS, "dlq.grown", EVENTS_NOTICES) \
-    X(EVENT_MISSED, "subscription.missed", EVENTS_NOTICES)
+    X(EVENT_MISSED, "subscription.missed", EVENTS_NOTICES) \
+    X(EVENT_DROP, "archive.drop", EVENTS_AUDIT)
 
 enum event_action {
 #define X(constant, name, lists) constant,

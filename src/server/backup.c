@@ -3,6 +3,7 @@
 
 #include "base/crc32c.h"
 #include "queue/access.h"
+#include "queue/topic.h"
 #include "server/backup_load.h"
 
 #include <errno.h>
@@ -35,6 +36,12 @@ print_text(const struct backup_options *o, const struct loaded *l)
                  (unsigned long long)t.dead, (unsigned long long)t.saved_sessions);
     LIST_FOREACH (node, &l->state->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        if (q->topic != NULL) {
+            (void)printf("topic %-24s %10llu of the %llu bytes of its archive\n",
+                         q->name, (unsigned long long)backup_archive_bytes(l, q),
+                         (unsigned long long)topic_archive_bytes(q->topic));
+            continue;
+        }
         (void)printf("queue %-24s %10llu messages %8llu held %8llu dead\n", q->name,
                      (unsigned long long)q->counts.messages,
                      (unsigned long long)q->counts.held,
@@ -53,7 +60,7 @@ backup_check(const struct backup_options *options)
         backup_print_json(options, &l, NULL);
     else
         print_text(options, &l);
-    state_free(l.state);
+    backup_unload(&l);
     return EXIT_DONE;
 }
 
@@ -164,6 +171,6 @@ backup_cut(const struct backup_options *options)
             (void)unlink(options->to);
         bytes_fini(&c.out);
     }
-    state_free(l.state);
+    backup_unload(&l);
     return code;
 }

@@ -5,13 +5,12 @@
 #include "base/json.h"
 #include "base/mem.h"
 #include "queue/access.h"
+#include "queue/subscription.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #define READ_BYTES   (1u << 20)
 #define STEP_OBJECTS 4096
@@ -49,24 +48,27 @@ feed_cb(void *ctx, struct slice image)
     return st;
 }
 
-/* 0, or what to exit with: it was said. */
+/* Up to the backup's end. 0, or what to exit with: it was said. */
 static int
 read_file(const struct backup_options *o,
-          int fd,
+          FILE *file,
           struct backup_reader *r,
           const struct image_loader *loader)
 {
     uint8_t *buffer = mem_alloc(READ_BYTES);
     enum status st = ST_OK;
-    ssize_t n = 1;
-    while (st == ST_OK && n > 0) { /* bound: the file */
-        n = read(fd, buffer, READ_BYTES);
-        if (n > 0)
-            st = backup_reader_feed(r, slice_of(buffer, (size_t)n));
+    size_t n = 1;
+    for (uint64_t at = 0; st == ST_OK && n > 0; at += n) { /* bound: the file */
+        const struct backup_info *info = backup_reader_info(r);
+        uint64_t end =
+            info == NULL ? BACKUP_HEAD_BYTES : backup_file_bytes(info->image_bytes);
+        n = fread(buffer, 1, end - at < READ_BYTES ? (size_t)(end - at) : READ_BYTES,
+                  file);
+        st = backup_reader_feed(r, slice_of(buffer, n));
     }
     int error = errno;
     mem_free(buffer);
-    if (n < 0)
+    if (ferror(file))
         return backup_fail(o, EXIT_FAILED, "%s: %s", backup_name(o), strerror(error));
     if (st == ST_OK)
         st = backup_reader_finish(r);
@@ -99,16 +101,14 @@ check_state(const struct backup_options *o, const struct loaded *l)
 int
 backup_load(const struct backup_options *o, struct loaded *ret_loaded)
 {
-    struct loaded l = {0};
-    int fd = open(o->file, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
+    struct loaded l = {.file = fopen(o->file, "rbe")};
+    if (l.file == NULL)
         return backup_fail(o, errno == ENOENT ? EXIT_NOT_FOUND : EXIT_FAILED, "%s: %s",
                            backup_name(o), strerror(errno));
     mem_load_begin();
     struct image_loader *loader = image_loader_new();
     struct backup_reader *r = backup_reader_new(feed_cb, loader);
-    int code = read_file(o, fd, r, loader);
-    (void)close(fd);
+    int code = read_file(o, l.file, r, loader);
     if (code == EXIT_DONE) {
         l.info = *backup_reader_info(r);
         l.counts = *backup_reader_counts(r);
@@ -124,10 +124,28 @@ backup_load(const struct backup_options *o, struct loaded *ret_loaded)
     if (code == EXIT_DONE)
         code = check_state(o, &l);
     if (code == EXIT_DONE)
+        code = backup_read_segments(o, &l);
+    if (code == EXIT_DONE)
         *ret_loaded = l;
     else
-        state_free(l.state);
+        backup_unload(&l);
     return code;
+}
+
+void
+backup_unload(struct loaded *l)
+{
+    state_free(l->state);
+    bytes_fini(&l->carried);
+    (void)fclose(l->file);
+}
+
+static bool
+belongs_to(const struct state *s, const struct queue *q, const struct queue *kept)
+{
+    return q == kept ||
+           (kept->subscription != NULL &&
+            (q == kept->subscription->topic || q == queue_dead_target(s, kept)));
 }
 
 int
@@ -136,13 +154,16 @@ backup_keep_queue(const struct backup_options *o, struct loaded *l)
     struct state *s = l->state;
     if (o->queue == NULL)
         return EXIT_DONE;
-    if (state_queue_by_name(s, slice_from_text(o->queue)) == NULL)
+    const struct queue *kept = state_queue_by_name(s, slice_from_text(o->queue));
+    if (kept == NULL)
         return backup_fail(o, EXIT_NOT_FOUND, "%s: there is no queue '%s' in it",
                            backup_name(o), o->queue);
-    LIST_FOREACH_SAFE (node, &s->queues) {
+    /* The newest first: a subscription goes before its topic. */
+    for (struct list_node *node = s->queues.head.prev; node != &s->queues.head;) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        node = node->prev;
         struct record record = {.type = RECORD_QUEUE_DELETE, .queue = q->number};
-        if (strcmp(q->name, o->queue) != 0)
+        if (!belongs_to(s, q, kept))
             state_apply_record(s, &record, s->stamp_ms);
     }
     const struct tree_node *key;
@@ -198,10 +219,10 @@ backup_hex(const uint8_t *bytes, size_t size, char *out)
 }
 
 static void
-put_queues(struct json_writer *w, const struct state *s)
+put_queues(struct json_writer *w, const struct loaded *l)
 {
     json_array_begin(w, "queues");
-    LIST_FOREACH (node, &s->queues) {
+    LIST_FOREACH (node, &l->state->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         json_object_begin(w, NULL);
         json_put_string(w, "queue", q->name);
@@ -209,6 +230,8 @@ put_queues(struct json_writer *w, const struct state *s)
         json_put_u64(w, "held", q->counts.held);
         json_put_u64(w, "dead_letter", q->counts.dead);
         json_put_u64(w, "saved_sessions", q->counts.saved_sessions);
+        if (q->topic != NULL)
+            json_put_u64(w, "archive_bytes", backup_archive_bytes(l, q));
         json_object_end(w);
     }
     json_array_end(w);
@@ -240,7 +263,7 @@ backup_print_json(const struct backup_options *o,
     json_put_u64(&w, "held", t.held);
     json_put_u64(&w, "dead_letter", t.dead);
     json_put_u64(&w, "saved_sessions", t.saved_sessions);
-    put_queues(&w, l->state);
+    put_queues(&w, l);
     if (origin != NULL)
         json_put_string(&w, "origin", origin);
     json_object_end(&w);

@@ -7,11 +7,15 @@
 #include "queue/image.h"
 #include "server/backup.h"
 
+#include <stdio.h>
+
 struct loaded {
     struct backup_info info;
     struct backup_counts counts;
     struct state *state;
     uint64_t file_bytes;
+    FILE *file; /* stays open: a restore gives up root before it copies segments */
+    struct bytes carried; /* where in it they are (backup_segments.c) */
 };
 
 /* Over all queues. */
@@ -31,11 +35,12 @@ backup_name(const struct backup_options *o)
 /* Says why on stderr and, with --json, as the document; returns code. */
 int backup_fail(const struct backup_options *o, int code, const char *format, ...)
     PRINTF_LIKE(3, 4);
-/* 0 with a checked state in ret_loaded, which is the caller's to free; or what to exit
+/* 0 with a checked state in ret_loaded, which is the caller's to unload; or what to exit
  * with: it was said. */
 int backup_load(const struct backup_options *o, struct loaded *ret_loaded);
+void backup_unload(struct loaded *l);
 /* Takes out all queues but the one that was asked for, and the access keys, which are the
- * cluster's. As above. */
+ * cluster's. A subscription keeps its topic and its dead letters. As above. */
 int backup_keep_queue(const struct backup_options *o, struct loaded *l);
 /* The state's image, piece by piece, until put says something else than 0. */
 int backup_each_piece(struct state *s,
@@ -47,5 +52,12 @@ void backup_print_json(const struct backup_options *o,
                        const char *origin);
 struct backup_totals backup_count(const struct state *s);
 void backup_hex(const uint8_t *bytes, size_t size, char *out);
+
+/* backup_segments.c. Reads what follows the backup's end; 0, or as above. */
+int backup_read_segments(const struct backup_options *o, struct loaded *l);
+/* How much of a topic's archive a restore would have. */
+uint64_t backup_archive_bytes(const struct loaded *l, const struct queue *q);
+/* Writes those files into the data directory, and takes the rest out of the catalogues. */
+int backup_restore_segments(const struct backup_options *o, struct loaded *l);
 
 #endif

@@ -87,7 +87,9 @@ make_directory(const struct backup_options *o, struct loaded *l, uint8_t *ret_or
         return backup_fail(o, st == ST_EXISTS ? EXIT_EXISTS : EXIT_FAILED, "%s",
                            p.error.text);
     begin_origin(&p, &seed);
-    int code = backup_each_piece(l->state, plant, &p);
+    int code = backup_restore_segments(o, l);
+    if (code == 0)
+        code = backup_each_piece(l->state, plant, &p);
     if (code == 0)
         code = finish_planting(&p, ret_origin);
     disk_seed_abandon(p.seed);
@@ -154,6 +156,6 @@ backup_restore(const struct backup_options *options)
                          options->config->data_dir, (unsigned long long)l.info.index,
                          text);
     }
-    state_free(l.state);
+    backup_unload(&l);
     return code;
 }

@@ -4,6 +4,7 @@ src_server_libserver_a_SOURCES = \
 	src/server/backup.c src/server/backup.h \
 	src/server/backup_load.c src/server/backup_load.h \
 	src/server/backup_restore.c \
+	src/server/backup_segments.c \
 	src/server/config_check.c src/server/config_check.h \
 	src/server/config_listen.c src/server/config_listen.h \
 	src/server/config_user.c src/server/config_user.h \

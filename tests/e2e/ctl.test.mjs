@@ -186,6 +186,7 @@ function calls() {
     ["topic create", ["t"]], ["topic list"], ["topic show", ["t"]], ["topic set", ["t", "archive-days=1"]], ["subscription create", ["s", "--topic", "t"]],
     ["subscription list"], ["subscription set", ["s", "--kinds", "a"]], ...["show", "pause", "resume"].map((verb) => [`subscription ${verb}`, ["s"]]),
     ["replay start", ["--subscription", "s", "--from", "1h ago"]], ["replay list"], ...["show", "watch", "cancel"].map((verb) => [`replay ${verb}`, [id], EXIT.notFound]),
+    ["archive status"], ["archive verify"], ["archive find", ["t"]], ["archive drop", ["0000000099-00000000000000000000.seg", "--yes"], EXIT.notFound],
     ["subscription delete", ["s", "--yes"]], ["topic delete", ["t", "--yes"]],
     ["key create", ["json", "--allow", "*:inspect"]], ["key list"], ["key rotate", ["json", "--yes"]], ["key delete", ["json", "--yes"]],
     ["backup", [join(home, "backup"), "--yes"]], ["backup verify", [join(home, "backup")]], ["restore", [join(home, "backup"), "--config", join(home, "none")], EXIT.notFound],

@@ -65,7 +65,7 @@ export class Topics {
   }
 
   /** Takes so many messages, and answers each. */
-  async consume(name, count, answer = { ack: true }) {
+  async consume(name, count, answer = { ack: 1 }) {
     const c = await this.client(name, "subscriber", { capacity: 100 });
     const got = [];
     while (got.length < count) {

@@ -42,6 +42,7 @@
     X(CLOSE, FLAG, is_close, "close", NULL, 0, 0, NODE, "close the connections that use it, too") \
     X(KEEP, NUMBER, keep_secs, "keep", "SECS", 1, 1000000000, NODE, "the old password is good for so long, too") \
     X(ALLOW, TEXT, allow, "allow", "QUEUES:RIGHT,... ...", 0, 0, NODE, "what the key may do") \
+    X(WITH_ARCHIVE, FLAG, has_archive, "with-archive", NULL, 0, 0, OWN, "with the archives of the topics") \
     X(NO_SECRETS, FLAG, has_no_secrets, "no-secrets", NULL, 0, 0, OWN, "leave out the secrets of access keys") \
     X(INVITE, FILE, invite, "invite", "FILE", 0, 0, OWN, "what cluster invite printed") \
     X(CA_CERT, FILE, ca_cert, "ca-cert", "FILE", 0, 0, OWN, "certificate of the authority") \

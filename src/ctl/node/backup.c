@@ -78,13 +78,6 @@ read_line(struct download *d, size_t *ret_size)
     }
 }
 
-static bool
-is_progress(const struct bytes *b)
-{
-    static const char begin[] = "{\"progress\":";
-    return b->size >= sizeof begin - 1 && memcmp(b->data, begin, sizeof begin - 1) == 0;
-}
-
 static enum ctl_exit
 read_answer(struct download *d)
 {
@@ -93,7 +86,7 @@ read_answer(struct download *d)
         enum ctl_exit code = read_line(d, &size);
         if (code != CTL_DONE)
             return code;
-        bool is_answer = !is_progress(&d->buffer);
+        bool is_answer = !control_is_progress(&d->buffer);
         control_answer_fini(&d->answer);
         d->answer = (struct control_answer){.exit = CTL_FAILED};
         if (is_answer &&
@@ -177,12 +170,12 @@ receive_end(struct download *d)
 }
 
 static enum ctl_exit
-download(struct download *d)
+download(struct download *d, const struct options *o, const char *const words[2])
 {
-    static const char *const words[] = {"backup", "stream"};
-    struct options plain = *d->o;
-    plain.given &= ~OPT(QUEUE); /* the node gives all of it */
-    enum ctl_exit code = control_begin(&plain, 2, words, &d->socket);
+    if (d->socket >= 0)
+        (void)close(d->socket);
+    d->socket = -1;
+    enum ctl_exit code = control_begin(o, 2, words, &d->socket);
     if (code == CTL_DONE)
         code = read_answer(d);
     if (code != CTL_DONE)
@@ -193,6 +186,25 @@ download(struct download *d)
         return ctl_fail(d->o, CTL_FAILED, "the node's answer cannot be read");
     code = receive(d);
     return code == CTL_DONE ? receive_end(d) : code;
+}
+
+/* Behind the backup, which may be another file since it was cut. */
+static enum ctl_exit
+download_archives(struct download *d)
+{
+    int locked = d->fd;
+    d->fd = open(d->partial, O_WRONLY | O_APPEND | O_NOFOLLOW | O_CLOEXEC);
+    enum ctl_exit code = d->fd < 0 ? fail_file(d, d->partial) : CTL_DONE;
+    if (code == CTL_DONE) {
+        (void)flock(d->fd,
+                    LOCK_EX | LOCK_NB); /* fails if it is the same: that is locked */
+        ctl_progress_begin(&d->progress, "archives", PROGRESS_BYTES);
+        code = download(d, d->o, (const char *[]){"backup", "archive"});
+        ctl_progress_end(&d->progress);
+        (void)close(d->fd);
+    }
+    d->fd = locked;
+    return code;
 }
 
 /* --- examining and naming --- */
@@ -258,6 +270,8 @@ finish(struct download *d)
                                NULL};
     bool is_part = d->o->queue != NULL || d->o->has_no_secrets;
     enum ctl_exit code = is_part ? cut(d) : CTL_DONE;
+    if (code == CTL_DONE && d->o->has_archive)
+        code = download_archives(d);
     if (code != CTL_DONE)
         return code;
     code = daemon_run(d->o, arguments, &out);
@@ -284,9 +298,11 @@ ctl_backup(const struct options *o, int argc, char **argv)
         return ctl_fail(o, CTL_EXISTS, "%s exists: --yes replaces it", d.file);
     enum ctl_exit code = open_partial(&d);
     bool is_ours = code == CTL_DONE;
+    struct options plain = *o;
+    plain.given &= ~OPT(QUEUE); /* the node gives all of it */
     ctl_progress_begin(&d.progress, "backup", PROGRESS_BYTES);
     if (code == CTL_DONE)
-        code = download(&d);
+        code = download(&d, &plain, (const char *[]){"backup", "stream"});
     ctl_progress_end(&d.progress);
     if (code == CTL_DONE)
         code = finish(&d);

@@ -4,6 +4,8 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "ctl/cli/answer.h"
+#include "ctl/cli/progress.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -47,8 +49,38 @@ send_request(int fd, const struct bytes *request)
     return ST_OK;
 }
 
+bool
+control_is_progress(const struct bytes *b)
+{
+    static const char begin[] = "{\"progress\":";
+    return b->size >= sizeof begin - 1 && memcmp(b->data, begin, sizeof begin - 1) == 0;
+}
+
+/* Shows such lines, and takes them away. */
+static void
+take_progress(struct bytes *reply, struct progress *progress)
+{
+    const uint8_t *end;
+    while (control_is_progress(reply) &&
+           (end = memchr(reply->data, '\n', reply->size)) != NULL) {
+        size_t size = (size_t)(end + 1 - reply->data);
+        struct json_object o;
+        json_object_init(&o);
+        if (answer_parse(slice_of(reply->data, size), &o) &&
+            answer_parse(json_find(&o, "progress")->value, &o))
+            ctl_progress_update(progress, answer_u64(&o, "bytes"),
+                                answer_u64(&o, "total_bytes"));
+        json_object_fini(&o);
+        reply->size -= size;
+        memmove(reply->data, end + 1, reply->size);
+    }
+}
+
 static enum status
-receive_reply(int fd, uint64_t timeout_secs, struct bytes *reply)
+receive_reply(int fd,
+              uint64_t timeout_secs,
+              struct progress *progress,
+              struct bytes *reply)
 {
     while (reply->size == 0 || reply->data[reply->size - 1] != '\n') {
         struct pollfd p = {.fd = fd, .events = POLLIN};
@@ -59,6 +91,7 @@ receive_reply(int fd, uint64_t timeout_secs, struct bytes *reply)
         if (n <= 0 || reply->size + (size_t)n > REPLY_MAX)
             return ST_CLOSED;
         reply->size += (size_t)n;
+        take_progress(reply, progress);
     }
     return ST_OK;
 }
@@ -205,7 +238,10 @@ control_ask(const struct options *o,
     enum ctl_exit code = control_begin(o, argc, argv, &fd);
     if (code != CTL_DONE)
         return code;
-    enum status st = receive_reply(fd, o->timeout_secs + 1, &reply);
+    struct progress progress;
+    ctl_progress_begin(&progress, argv[0], PROGRESS_BYTES);
+    enum status st = receive_reply(fd, o->timeout_secs + 1, &progress, &reply);
+    ctl_progress_end(&progress);
     if (st == ST_TIMEOUT)
         code = ctl_fail(o, CTL_TIMEOUT, "%s: the node does not answer", socket_path(o));
     else if (st != ST_OK)

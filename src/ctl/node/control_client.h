@@ -29,6 +29,8 @@ enum ctl_exit control_begin(const struct options *o,
                             int argc,
                             const char *const *argv,
                             int *ret_fd) MUST_USE;
+/* What has been read begins with a line that says how far the command is. */
+bool control_is_progress(const struct bytes *b);
 /* An answer's line taken apart. ST_INVALID: it is none. */
 enum status control_read_answer(struct slice line, struct control_answer *a) MUST_USE;
 /* Asks and prints what was answered. */

@@ -1,0 +1,164 @@
+/* The archives in a backup: their heads, and the stream. The node does not judge the files:
+ * a head has the catalogue's checksum, and holdfastctl has every backup examined. */
+#include "control/backup_archive.h"
+
+#include "archive/disk/folder.h"
+#include "base/crc32c.h"
+#include "base/mem.h"
+#include "control/archive_task.h"
+#include "control/commands_args.h"
+#include "control/stream.h"
+#include "queue/subscription.h"
+#include "queue/topic.h"
+#include "replica/archiving.h"
+
+#include <string.h>
+
+#define MAGIC       "HFARCHIV"
+#define MAGIC_BYTES 8
+
+/* A head ends with the checksum of what stands before it. */
+static void
+seal(uint8_t *head, size_t size)
+{
+    put_u32(head + size - 4, crc32c(0, head, size - 4));
+}
+
+static bool
+is_sealed(const uint8_t *head, size_t size)
+{
+    return get_u32(head + size - 4) == crc32c(0, head, size - 4);
+}
+
+static void
+put_archive_head(uint8_t out[BACKUP_ARCHIVE_HEAD_BYTES], uint32_t count)
+{
+    memcpy(out, MAGIC, MAGIC_BYTES);
+    put_u32(out + MAGIC_BYTES, count);
+    seal(out, BACKUP_ARCHIVE_HEAD_BYTES);
+}
+
+bool
+backup_archive_head_get(const uint8_t in[BACKUP_ARCHIVE_HEAD_BYTES],
+                        uint32_t *ret_count)
+{
+    if (memcmp(in, MAGIC, MAGIC_BYTES) != 0 ||
+        !is_sealed(in, BACKUP_ARCHIVE_HEAD_BYTES))
+        return false;
+    *ret_count = get_u32(in + MAGIC_BYTES);
+    return true;
+}
+
+static void
+put_segment_head(uint8_t out[BACKUP_SEGMENT_HEAD_BYTES], const struct listed_segment *s)
+{
+    put_u32(out, s->name.topic);
+    put_u64(out + 4, s->name.position);
+    put_u32(out + 12, s->size_bytes);
+    put_u32(out + 16, s->crc);
+    seal(out, BACKUP_SEGMENT_HEAD_BYTES);
+}
+
+bool
+backup_segment_head_get(const uint8_t in[BACKUP_SEGMENT_HEAD_BYTES],
+                        struct listed_segment *ret_segment)
+{
+    const struct listed_segment s = {.name = {get_u32(in), get_u64(in + 4)},
+                                     .size_bytes = get_u32(in + 12),
+                                     .crc = get_u32(in + 16)};
+    if (!is_sealed(in, BACKUP_SEGMENT_HEAD_BYTES) || s.size_bytes == 0 ||
+        s.size_bytes > ARCHIVE_SEGMENT_BYTES + LIMIT_ENTRY_BYTES)
+        return false;
+    *ret_segment = s;
+    return true;
+}
+
+/* --- the stream --- */
+
+struct source {
+    struct archive_files files;
+    bool has_head;
+    size_t at;
+    size_t count;
+    struct listed_segment segments[];
+};
+
+/* Segments are dropped from the oldest on. Any other gap is damage. */
+static bool
+was_dropped(const struct source *source, const struct listed_segment *s)
+{
+    const struct archive_files *files = &source->files;
+    bool is_first = s == source->segments || s[-1].name.topic != s->name.topic;
+    return files->size(files->ctx, s->name) == 0 &&
+           (is_first || files->size(files->ctx, s[-1].name) == 0);
+}
+
+static enum status
+fill_cb(void *ctx, struct bytes *out)
+{
+    struct source *source = ctx;
+    if (!source->has_head)
+        put_archive_head(bytes_extend(out, BACKUP_ARCHIVE_HEAD_BYTES),
+                         (uint32_t)source->count);
+    source->has_head = true;
+    if (source->at == source->count)
+        return ST_OK;
+    struct listed_segment s = source->segments[source->at];
+    uint8_t *head = bytes_extend(out, BACKUP_SEGMENT_HEAD_BYTES + s.size_bytes);
+    uint8_t *data = head + BACKUP_SEGMENT_HEAD_BYTES;
+    if (source->files.read(source->files.ctx, s.name, 0, s.size_bytes, data) != ST_OK) {
+        memset(data, 0, s.size_bytes);
+        if (was_dropped(source, &source->segments[source->at]))
+            s.name.topic = 0;
+    }
+    put_segment_head(head, &s);
+    source->at++;
+    return ST_OK;
+}
+
+static void
+answer_cb(void *ctx, struct command *command, const struct archive_listing *listing)
+{
+    struct node *n = command->node;
+    const struct archive_report *report = &archiving_status(n->replica)->report;
+    size_t count = listing->segment_count;
+    (void)ctx;
+    if (count > 0 && report->missing + report->lost > 0) {
+        command_fail(
+            command, EXIT_REFUSED,
+            "this node lacks %llu segments of the archives: see 'archive status'",
+            (unsigned long long)(report->missing + report->lost));
+        return;
+    }
+    struct source *source =
+        mem_calloc(1, sizeof *source + count * sizeof source->segments[0]);
+    struct control_stream_source stream = {BACKUP_ARCHIVE_HEAD_BYTES, fill_cb, mem_free,
+                                           source};
+    source->files = archive_folder(n->config->data_dir);
+    source->count = count;
+    for (size_t i = 0; i < count; i++) {
+        source->segments[i] = listing->segments[i];
+        stream.total_bytes +=
+            BACKUP_SEGMENT_HEAD_BYTES + listing->segments[i].size_bytes;
+    }
+    command->stream = control_stream_new(&n->loop, &stream);
+    command_done(command);
+}
+
+void
+backup_archive_run(struct command *command)
+{
+    struct command_args args;
+    struct archive_scope scope = {.topic = 0};
+    if (!command_read_args(command, COMMAND_QUEUE | COMMAND_NO_WORD, &args))
+        return;
+    if (args.queue != NULL) {
+        const struct queue *q = command_find(command, KIND_QUEUE, args.queue);
+        if (q == NULL)
+            return;
+        scope.topic =
+            q->subscription != NULL ? q->subscription->fields.topic : q->number;
+    }
+    archive_task_begin(command, &scope,
+                       &(struct archive_task_callbacks){.answer_cb = answer_cb});
+}

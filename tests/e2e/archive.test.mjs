@@ -1,0 +1,226 @@
+// The files of archives: the same on every node, also on one that was away or is new; repaired, searched, in backups.
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { createHash } from "node:crypto";
+import { once } from "node:events";
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { Cluster, program, until } from "./lib.mjs";
+import { holdfastctl, Topics } from "./subscriptions.mjs";
+
+const ALL = [1, 2, 3];
+const t = new Topics();
+const ids = []; // of all that was published to news
+const path = (...names) => join(t.cluster.dir, ...names);
+const folder = (id) => path(`node${id}`, "data", "archive");
+const files = (id) => readdirSync(folder(id)).sort().map((name) => join(folder(id), name));
+const logOf = (id) => readFileSync(path(`node${id}`, "log"), "utf8");
+const at = (id, line, ...more) => holdfastctl([...line.split(" "), ...more, "--socket", path(`node${id}`, "control.sock")]);
+const each = (command) => Promise.all(ALL.map((id) => t.cluster.command(command, String(id))));
+
+async function json(running) {
+  const { code, out, err } = await running;
+  assert.equal(code, 0, err);
+  return JSON.parse(out);
+}
+
+/** 25 of them are a segment, unless an hour ends. */
+async function publish(count) {
+  ids.push(...await t.publish("news", Array.from({ length: count }, (_, i) => ({ body: "x".repeat(20000), publisherkey: `k${(ids.length + i) % 7}` }))));
+}
+
+function flip(file, offset = 1000) {
+  const bytes = readFileSync(file);
+  bytes[offset] ^= 1;
+  writeFileSync(file, bytes, { flag: "r+" });
+}
+
+/** Waits until these nodes have all that the leader has accepted. Gives the hash. */
+function same(nodes = ALL) {
+  return until(async () => {
+    const answers = await Promise.all(nodes.map(async (id) => (await json(at(id, "archive verify news --json"))).topics));
+    for (const answer of answers) assert.deepEqual(answer, answers[0]);
+    return answers[0][0].sha256;
+  });
+}
+
+/** More entries and bytes than a leader keeps for a node that is away. */
+async function outrunTheLog() {
+  await t.json("topic create noise archive-max-bytes=0");
+  const client = await t.client("noise", "publisher");
+  for (let i = 0; i < 500; i++) await client.ask({ body: "x".repeat(40000), durability: 1 });
+  await client.drop();
+  await t.json("backup", path("for-a-snapshot"));
+}
+
+async function replayed(count) {
+  await t.json("replay start --subscription cms --no-wait --from", "1h ago");
+  return (await t.consume("cms", count)).map((m) => m.id).sort();
+}
+
+before(async () => {
+  t.cluster = await Cluster.up({ set: { "snapshot-min-bytes": 1 << 20 } });
+  await t.cluster.waitLeader();
+  assert.match((await t.ctl("archive status")).out, /no topics/);
+  await until(() => t.json("topic create news archive-max-bytes=4000000"));
+}, { timeout: 120000 });
+after(() => t.cluster?.down());
+
+test("P1 what no subscription wanted is in the files of every node, and can be replayed", async () => {
+  await publish(80);
+  const hash = await same();
+  for (const id of ALL) assert.equal(createHash("sha256").update(Buffer.concat(files(id).map((f) => readFileSync(f)))).digest("hex"), hash);
+  await t.json("subscription create cms --topic news");
+  assert.deepEqual(await replayed(80), ids);
+  await t.json("subscription pause cms");
+  assert.match((await t.ctl("archive status")).out, /^topic news .*80 messages.* in [45] segments\nnode 1: /);
+});
+
+test("P8 messages are found by time and key, without reading the archive through", async () => {
+  await publish(10);
+  await same();
+  const all = await t.json("archive find news");
+  assert.deepEqual(all.messages.map((m) => m.id), ids);
+  const time = new Date(all.messages[80].accepted_ms).toISOString();
+  const late = await t.json("archive find news --key k3 --from", time);
+  assert.deepEqual(late.messages.map((m) => m.sequence_number), [81, 88]);
+  assert.ok(late.read_bytes < all.read_bytes / 2);
+  assert.equal((await t.json("archive find news --to", time)).messages.length, 80);
+  assert.ok((await t.ctl("archive find news --count 80")).out.endsWith(`80 messages; there are more: --from ${time}\n`));
+  await t.refused(4, /no topic 'demo'/, "archive find demo");
+  await t.refused(2, /is no time/, "archive find news --from yesterday");
+  await t.refused(2, /later than --from/, "archive verify --from now --to 2020-01-01");
+  await t.refused(2, /name of a segment's file/, "archive drop news --yes");
+  await t.refused(4, /no topic has/, "archive drop 0000000001-00000000000000000000.seg --yes");
+});
+
+test("a restart of all writes nothing twice", async () => {
+  const changed = () => ALL.flatMap(files).map((f) => statSync(f).mtimeMs);
+  const was = [await same(), changed()];
+  await each("kill");
+  await each("start");
+  await until(async () => (await same()) === was[0]);
+  assert.deepEqual(changed(), was[1]);
+});
+
+test("files that are damaged, short or gone are named and fetched, also the open one", async () => {
+  const hash = await same();
+  flip(files(1)[0]);
+  truncateSync(files(2)[1], 5);
+  rmSync(files(3).at(-1));
+  const found = await at(1, "archive verify");
+  assert.match(found.code === 1 ? found.err : logOf(1), /-0+\.seg is damaged|archive\.damaged/); // or the scrub was first
+  assert.equal(await same(), hash);
+});
+
+test("a node that was away, one whose log was set aside, and a new one have the same archive", async (context) => {
+  const leader = await t.cluster.waitLeader();
+  const [away, damaged] = ALL.filter((id) => id !== leader);
+  t.node = leader - 1;
+  await t.cluster.command("kill", String(away));
+  await publish(40);
+  await outrunTheLog();
+  await t.cluster.command("start", String(away));
+  await t.cluster.command("stop", String(damaged));
+  const snapshots = path(`node${damaged}`, "data", "snapshots");
+  for (const name of readdirSync(snapshots).filter((n) => n.endsWith(".snap"))) flip(join(snapshots, name), 4200);
+  await t.cluster.command("start", String(damaged));
+
+  const text = readFileSync(path("node1", "holdfast.conf"), "utf8").replace(/^(pull|amqp|http)-.*\n/gm, "").replaceAll("/node1/", "/node4/");
+  const conf = text.replace(/^node-id = 1$/m, "node-id = 4").replace(/^((?:cluster|client)-(?:listen|advertise) = [\d.]+:)(\d+).*/gm, (_, key, port) => key + (Number(port) + 3));
+  const address = conf.match(/^cluster-listen = (.*)$/m)[1];
+  mkdirSync(path("node4"));
+  writeFileSync(path("node4", "holdfast.conf"), conf);
+  await t.json(`cluster invite 4 ${address} --ca-cert`, path("cluster-ca.pem"), "--ca-key", path("cluster-ca.key"), "--out", path("invite"));
+  await json(holdfastctl(["cluster", "join", "--json", "--config", path("node4", "holdfast.conf"), "--invite", path("invite")]));
+  const fourth = spawn(program("server", "holdfastd"), ["--config", path("node4", "holdfast.conf")], { stdio: "ignore" });
+  try {
+    await t.json(`cluster add 4 ${address}`);
+    await publish(5);
+    await same([...ALL, 4]);
+    for (const id of [...ALL, 4]) context.diagnostic((await at(id, "archive verify")).out.replaceAll("\n", "  "));
+    assert.match(logOf(away), /snapshot\.restoring[^]*archive\.fetched/);
+    assert.match(logOf(damaged), /disk\.damaged/);
+    await t.json("cluster remove 4 --yes");
+  } finally {
+    if (fourth.kill("SIGKILL")) await once(fourth, "exit");
+  }
+});
+
+test("a backup has the archives on request, and damage in them is found", async () => {
+  const backup = async (name, ...more) => (await t.json("backup", path(name), ...more)).queues.map((q) => [q.queue, q.archive_bytes]);
+  const { bytes } = (await t.json("archive status")).topics[0];
+  assert.deepEqual((await backup("without"))[1], ["news", 0]);
+  assert.deepEqual((await backup("with", "--with-archive"))[1], ["news", bytes]);
+  assert.deepEqual(await backup("one", "--with-archive", "--queue", "cms"), [["news", bytes], ["cms.dlq", undefined], ["cms", undefined]]);
+  assert.deepEqual(await backup("other", "--with-archive", "--queue", "demo"), [["demo", undefined]]);
+  const whole = readFileSync(path("with"));
+  const begin = whole.indexOf("HFARCHIV");
+  for (const [words, spoil] of [
+    [/no archive/, (f) => flip(f, begin + 9)],
+    [/head of a segment/, (f) => flip(f, begin + 30)],
+    [/\.seg is damaged/, (f) => flip(f, whole.length - 1)],
+    [/incomplete/, (f) => truncateSync(f, whole.length - 1)],
+    [/follows the last/, (f) => truncateSync(f, whole.length + 1)],
+  ]) {
+    writeFileSync(path("spoiled"), whole);
+    spoil(path("spoiled"));
+    assert.match((await holdfastctl(["backup", "verify", path("spoiled")])).err, words);
+  }
+});
+
+test("a segment that no node has is told, and a subscription goes on when it is given up", async () => {
+  await each("kill");
+  const name = readdirSync(folder(1)).sort().at(-2);
+  for (const id of ALL) rmSync(join(folder(id), name));
+  await each("start");
+  await until(() => t.json("subscription resume cms"));
+  const lost = await until(async () => (await t.json("archive status")).lost[0]);
+  assert.deepEqual([lost.topic, lost.file], ["news", name]);
+  assert.match(logOf(t.node + 1), /level=error .*archive\.lost/);
+  await t.refused(7, /lacks 1 segments/, "backup --with-archive", path("never"));
+  const { messages } = await t.json(`archive drop ${name} --dry-run`);
+  assert.equal((await t.json(`archive drop ${name} --yes`)).messages, messages);
+  assert.match((await t.ctl("audit")).out, /archive\.drop/);
+  await until(async () => /live: lag 0, missed [1-9]/.test((await t.ctl("subscription show cms")).out));
+  await until(() => ALL.every((id) => files(id).length === 1));
+});
+
+test("the files of a deleted topic go, also from a node that was down", async () => {
+  t.node = 0;
+  await t.cluster.command("stop", "3");
+  await until(() => t.json("subscription delete cms --yes"));
+  await t.json("topic delete news --yes");
+  await t.cluster.command("start", "3");
+  await until(() => ALL.every((id) => files(id).length === 0));
+});
+
+async function restore(name) {
+  await each("kill");
+  for (const id of ALL) {
+    const conf = path(`node${id}`, "holdfast.conf");
+    writeFileSync(conf, readFileSync(conf, "utf8").replace(/^cluster-token = .*/m, `cluster-token = restored-${name}`));
+    rmSync(path(`node${id}`, "data"), { recursive: true });
+    await json(holdfastctl(["restore", path(name), "--json", "--config", conf]));
+  }
+  await each("start");
+  await until(() => t.json("subscription resume cms"));
+}
+
+test("a cluster that is restored with its archives catches up and replays from them", async () => {
+  await restore("with");
+  await same();
+  assert.deepEqual((await t.consume("cms", ids.length - 80)).map((m) => m.id).sort(), ids.slice(80));
+  assert.deepEqual(await replayed(ids.length), ids);
+});
+
+test("a cluster that is restored without them knows that they are empty, and goes on", async () => {
+  await restore("without");
+  assert.ok(!existsSync(folder(1)));
+  await until(async () => (await t.ctl("subscription show cms")).out.includes(`live: lag 0, missed ${ids.length - 80}`));
+  await t.refused(7, /archive/, "replay start --subscription cms --from", "1h ago");
+  await publish(1);
+  await same();
+  assert.deepEqual((await t.json("archive find news")).messages.map((m) => m.sequence_number), [ids.length]);
+});
