@@ -1,0 +1,78 @@
+// The drill `archive`.
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync, statfsSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, describe, test } from "node:test";
+import { promisify } from "node:util";
+import { Cluster, root, until } from "../../e2e/lib.mjs";
+import { Topics } from "../../e2e/subscriptions.mjs";
+
+const run = promisify(execFile);
+const body = "x".repeat(50000);
+
+for (const nodes of [[1], [1, 2, 3]]) describe(`${nodes.length} nodes`, () => {
+  const t = new Topics();
+  const cluster = t.cluster = new Cluster();
+  const power = (verb, ...args) => run(join(root, "tests/drills/lib/power.sh"), [verb, cluster.dir, ...args]);
+  const publish = async (hundreds) => { while (hundreds-- > 0) await t.publish("news", Array(100).fill({ body })); };
+  const same = () => until(async () => {
+    const hashes = new Set();
+    for (const id of nodes) {
+      t.node = id - 1;
+      hashes.add((await t.json("archive verify")).topics[0].sha256);
+    }
+    return hashes.size === 1;
+  }, 90000);
+
+  before(async () => {
+    cluster.dir = mkdtempSync("/tmp/holdfast-archive.");
+    await power("make", nodes.length);
+    const settings = [`boot-id-file=${cluster.dir}/node{id}/boot-id`, "snapshot-min-bytes=4000000", "election-ms=4000"];
+    cluster.info = JSON.parse(await cluster.command("up", "--json", "--nodes", nodes.length, "--base-port", process.env.DRILL_PORT ?? 23560,
+      ...settings.flatMap((s) => ["--set", s])));
+    cluster.ca = readFileSync(cluster.info.ca);
+    await until(() => t.json("topic create news"));
+  });
+  after(async () => {
+    await cluster.command("down").finally(() => power("remove", nodes.length));
+    rmSync(cluster.dir, { recursive: true });
+  });
+
+  test("P1 a power cut of all takes nothing of durability 2 out of the archive", async () => {
+    for (let cut = 0; cut < Number(process.env.DRILL_CUTS); cut++) {
+      const confirmed = [];
+      const client = await t.client("news", "publisher");
+      const load = (async () => {
+        for (;;) confirmed.push((await client.ask({ body, publisherkey: `cut${cut}`, durability: 2 })).id ?? assert.fail());
+      })().catch(() => client.drop());
+      await until(() => confirmed.length > 150);
+      await power("cut", ...nodes);
+      await load;
+      await power("start", ...nodes);
+      await until(async () => {
+        const { messages } = await t.json(`archive find news --count 5000 --key cut${cut}`);
+        return confirmed.every((id, i) => messages[i].id === id);
+      });
+      await same();
+    }
+  });
+
+  test("full disks cost the oldest segments, and no publish", async () => {
+    await publish(120);
+    await same();
+    const { topics: [news], lost } = await t.json("archive status");
+    assert.ok(news.bytes > 50e6 && news.bytes < 400e6, `${news.bytes} bytes are kept`);
+    assert.deepEqual(lost, []);
+  });
+
+  if (nodes.length > 1) test("a disk that somebody else fills costs that node its copies, until it has room again", async () => {
+    const data = join(cluster.dir, "node2", "data");
+    const { bfree, bsize } = statfsSync(data);
+    await run("fallocate", ["-l", bfree * bsize - 40e6, join(data, "ballast")]);
+    await publish(2);
+    await until(async () => (await t.json("archive status")).nodes[1].missing > 2);
+    rmSync(join(data, "ballast"));
+    await same();
+  });
+});
