@@ -31,11 +31,13 @@ room_look(struct keeper *k)
     k->room = k->files.room(k->files.ctx);
 }
 
+/* To grow it needs an eighth of the margin more than to stay: else a file would come and go
+ * with every snapshot. */
 bool
 room_has(const struct keeper *k, uint64_t size_bytes)
 {
-    return k->room.total_bytes == 0 ||
-           k->room.free_bytes >= margin_bytes(k) / 4 * 3 + size_bytes;
+    uint64_t least = margin_bytes(k) / 8 * (size_bytes > 0 ? 7 : 6);
+    return k->room.total_bytes == 0 || k->room.free_bytes >= least + size_bytes;
 }
 
 uint64_t

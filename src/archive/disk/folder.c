@@ -2,6 +2,7 @@
 #include "archive/disk/folder.h"
 
 #include "base/log.h"
+#include "queue/topic.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -102,6 +103,17 @@ read_file(void *ctx,
     return n == 0 ? ST_NOTFOUND : st;
 }
 
+/* XFS keeps as much room again behind a file that grows, for minutes, unless it is told
+ * where the end is. The archives would be dropped for that room. */
+static bool
+free_beyond_end(int fd)
+{
+    struct stat s;
+    return fstat(fd, &s) == 0 &&
+           (s.st_blocks * S_BLKSIZE < s.st_size + (off_t)WRITE_BACK_BYTES ||
+            ftruncate(fd, s.st_size) == 0);
+}
+
 static enum status
 write_file(void *ctx, struct segment_name name, uint32_t offset, struct slice bytes)
 {
@@ -121,6 +133,8 @@ write_file(void *ctx, struct segment_name name, uint32_t offset, struct slice by
     size_t full = (offset + done) / WRITE_BACK_BYTES * WRITE_BACK_BYTES;
     if (done == bytes.size && full > offset)
         (void)sync_file_range(fd, 0, (off_t)full, SYNC_FILE_RANGE_WRITE);
+    if (done == bytes.size && offset + done >= ARCHIVE_SEGMENT_BYTES)
+        (void)free_beyond_end(fd);
     return finish(fd, done == bytes.size, "write", path.text);
 }
 

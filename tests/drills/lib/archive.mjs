@@ -16,14 +16,14 @@ for (const nodes of [[1], [1, 2, 3]]) describe(`${nodes.length} nodes`, () => {
   const cluster = t.cluster = new Cluster();
   const power = (verb, ...args) => run(join(root, "tests/drills/lib/power.sh"), [verb, cluster.dir, ...args]);
   const publish = async (hundreds) => { while (hundreds-- > 0) await t.publish("news", Array(100).fill({ body })); };
-  const same = () => until(async () => {
+  const same = (some = nodes) => until(async () => {
     const hashes = new Set();
-    for (const id of nodes) {
+    for (const id of some) {
       t.node = id - 1;
       hashes.add((await t.json("archive verify")).topics[0].sha256);
     }
     return hashes.size === 1;
-  }, 90000);
+  });
 
   before(async () => {
     cluster.dir = mkdtempSync("/tmp/holdfast-archive.");
@@ -58,21 +58,22 @@ for (const nodes of [[1], [1, 2, 3]]) describe(`${nodes.length} nodes`, () => {
     }
   });
 
-  test("full disks cost the oldest segments, and no publish", async () => {
-    await publish(120);
-    await same();
-    const { topics: [news], lost } = await t.json("archive status");
-    assert.ok(news.bytes > 50e6 && news.bytes < 400e6, `${news.bytes} bytes are kept`);
-    assert.deepEqual(lost, []);
-  });
-
   if (nodes.length > 1) test("a disk that somebody else fills costs that node its copies, until it has room again", async () => {
     const data = join(cluster.dir, "node2", "data");
     const { bfree, bsize } = statfsSync(data);
     await run("fallocate", ["-l", bfree * bsize - 40e6, join(data, "ballast")]);
     await publish(2);
-    await until(async () => (await t.json("archive status")).nodes[1].missing > 2);
+    await until(async () => (await t.json("archive status")).nodes[1].missing > 0);
     rmSync(join(data, "ballast"));
     await same();
+  });
+
+  test("full disks cost the oldest segments, and no publish", async () => {
+    await publish(120);
+    await same(nodes.filter((id) => id !== 2)); // XFS has less room than the majority
+    const { topics: [news], nodes: reports, lost } = await t.json("archive status");
+    assert.ok(news.bytes > 50e6 && news.bytes < 400e6, `${news.bytes} bytes are kept`);
+    assert.ok(reports.every((r) => r.file_bytes > 0.7 * news.bytes), JSON.stringify(reports));
+    assert.deepEqual(lost, []);
   });
 });

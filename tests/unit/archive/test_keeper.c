@@ -280,6 +280,9 @@ START_TEST(a_disk_that_fills_loses_its_oldest_files_until_it_has_room)
     keepers_run(&t, 3000);
     ck_assert_uint_eq(file(a, 0)->size + file(a, 1)->size, 0);
     ck_assert_uint_eq(a->status.evicted_total, 2);
+    a->files.other_bytes = 8000000; /* it would fit, but only just */
+    keepers_run(&t, 3000);
+    ck_assert_uint_eq(a->status.fetched_bytes_total, 0);
     a->files.other_bytes = 0;
     keepers_run(&t, 3000);
     assert_whole(a);
