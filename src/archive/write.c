@@ -159,6 +159,17 @@ gather_for(struct keeper *k, struct gather **all, struct segment_name name)
     return s->gather;
 }
 
+/* A body may be damaged in a log that was salvaged (queue/salvage.h), and good in the file. */
+static bool
+would_spoil(const struct kept_segment *s, const struct archived_record *record)
+{
+    struct slice bytes = record->encoded;
+    struct record_publish publish;
+    return record->place.offset + bytes.size <= s->file_bytes &&
+           topic_read_message(&bytes, &publish) == ST_OK &&
+           !record_publish_is_whole(&publish);
+}
+
 static void
 gather_entry(struct keeper *k, struct gather **all, struct slice entry)
 {
@@ -170,7 +181,8 @@ gather_entry(struct keeper *k, struct gather **all, struct slice entry)
         struct gather *g = gather_for(
             k, all, (struct segment_name){record.topic, record.place.segment});
         g->segment->listed.last_ms = reader.stamp_ms;
-        add(k, g, record.place.offset, record.encoded);
+        if (!would_spoil(g->segment, &record))
+            add(k, g, record.place.offset, record.encoded);
     }
 }
 
@@ -183,7 +195,8 @@ write_entries(struct keeper *k, const struct archive_entry *entries, size_t coun
     while (all != NULL) {
         struct gather *g = all;
         all = g->next;
-        flush(k, g);
+        if (g->count > 0)
+            flush(k, g);
         g->segment->gather = NULL;
         mem_free(g->parts);
         mem_free(g);

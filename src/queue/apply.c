@@ -53,6 +53,8 @@ apply_publish(struct state *s, struct queue *q, const struct record_publish *pub
     bool is_whole = record_publish_is_whole(publish);
     if (q->topic != NULL) {
         topic_publish(s, q, publish, is_whole ? NULL : mark_damaged_cb, s);
+        if (!is_whole && publish->place.is_archived)
+            topic_note_damage(q->topic, publish);
         return;
     }
     if (publish->fields.durability == 0) {

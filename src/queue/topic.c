@@ -188,6 +188,14 @@ topic_publish(struct state *s,
     }
 }
 
+/* The body is the segment's end, and a CRC is linear. */
+void
+topic_note_damage(struct topic *t, const struct record_publish *publish)
+{
+    t->segments[t->count - 1].crc ^=
+        crc32c(0, publish->body.data, publish->body.size) ^ publish->fields.body_crc;
+}
+
 static void
 remove_dropped(struct topic *t, uint32_t count)
 {

@@ -86,6 +86,9 @@ void topic_trim(struct state *s, struct queue *q, uint32_t count);
 
 /* --- For src/queue alone; the bytes are in man/holdfast-files.5 --- */
 
+/* The body of the message that was just archived is damaged (queue/salvage.h): the
+ * catalogue gets the checksum of what was published. */
+void topic_note_damage(struct topic *t, const struct record_publish *publish);
 struct note;
 void topic_forget(const struct note *note);
 void topic_undo(const struct note *note);

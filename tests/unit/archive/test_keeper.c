@@ -90,6 +90,23 @@ START_TEST(a_restart_writes_nothing_twice)
 }
 END_TEST
 
+START_TEST(a_body_that_is_damaged_in_a_salvaged_log_stays_good_in_the_archive)
+{
+    struct blob *entry = t.log[t.log_count - 4];
+    entry->data[entry->size - 1] ^= 1;
+    state_free(t.state);
+    t.state = state_new();
+    for (size_t i = 0; i < t.log_count; i++)
+        state_apply(t.state, i + 1, blob_slice(t.log[i]));
+    assert_whole(b);
+    kept_start(a);
+    kept_replay(a, 0);
+    keepers_run(&t, 1);
+    ck_assert_uint_eq(a->files.written_bytes, 0);
+    ck_assert_ptr_nonnull(kept_read(a, segment(2), 0, false));
+}
+END_TEST
+
 START_TEST(a_power_cut_takes_nothing_that_was_synced_and_the_log_has_the_rest)
 {
     size_t snapshot = t.log_count;
@@ -334,6 +351,8 @@ keeper_suite(void)
     tcase_add_test(tc, a_disk_that_fills_loses_its_oldest_files_until_it_has_room);
     tcase_add_test(tc, a_write_without_room_takes_that_of_the_oldest_file);
     tcase_add_test(tc, a_full_disk_holds_back_no_snapshot);
+    tcase_add_test(tc,
+                   a_body_that_is_damaged_in_a_salvaged_log_stays_good_in_the_archive);
     suite_add_tcase(suite, tc);
     return suite;
 }
