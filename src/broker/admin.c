@@ -128,7 +128,7 @@ take_message(struct broker *b, struct client *c, struct request *r)
 {
     struct part *part = c->part;
     enum admin_command command = r->admin->command;
-    struct message *m = admin_find_message(part, r->admin);
+    struct message *m = admin_find_message(b, part, r->admin);
     unsigned code = m == NULL ? FAILURE_NO_MESSAGE : 0;
     if (m != NULL && command == ADMIN_MOVETODLQ && m->fields.durability == 0)
         code = FAILURE_MOVE;
@@ -137,6 +137,9 @@ take_message(struct broker *b, struct client *c, struct request *r)
         refuse(b, c, r, code);
         return;
     }
+    part = part_of(m->queue);
+    if (command == ADMIN_DELDLQMSG && m->place != PLACE_DEAD)
+        command = ADMIN_DELMSG; /* it waits in NAME.dlq */
     uint64_t tag = admin_take_away(b, part, m, command);
     reply_ok(b, c, r, REPLY_STATUS, tag == TAG_NONE ? batch_barrier(b) : tag);
     dispatch(b, part);
@@ -228,7 +231,7 @@ live_stats(struct broker *b, struct client *c, struct request *r)
         else
             timer_cancel(b, &c->push);
     }
-    part_live(c->part, r->reply.live);
+    part_live(b, c->part, r->reply.live);
     reply_ok(b, c, r, REPLY_LIVESTATS, batch_barrier(b));
 }
 
@@ -241,7 +244,7 @@ admin_push(struct broker *b, struct client *c)
     struct push *push = mem_calloc(1, sizeof *push);
     push->parcel.conn = c->id;
     push->parcel.kind = PARCEL_PUSH;
-    part_live(c->part, push->live);
+    part_live(b, c->part, push->live);
     effect_post(b, c, &push->parcel, batch_read_tag(b));
     timer_set(b, &c->push, b->clock.time_ms + c->push_ms);
 }
@@ -257,12 +260,12 @@ read_command(struct broker *b, struct client *c, struct request *r)
         return code != 0 ? code : admin_read_history(b, part, r);
     }
     if (command == ADMIN_GETMSG || command == ADMIN_GETDLQMSG) {
-        struct message *m = admin_find_message(part, r->admin);
+        struct message *m = admin_find_message(b, part, r->admin);
         unsigned code = lowest(r, m == NULL ? FAILURE_NO_MESSAGE : 0);
         return code != 0 ? code : admin_read_message(m, r);
     }
     if (command == ADMIN_HISTORY) {
-        unsigned code = admin_read_story(part, b->clock.time_ms, r);
+        unsigned code = admin_read_story(b, part, r);
         return lowest(r, code);
     }
     if (r->code != 0)
@@ -270,7 +273,7 @@ read_command(struct broker *b, struct client *c, struct request *r)
     if (command == ADMIN_AUDIT || command == ADMIN_NOTICES)
         return events_answer(b, c, r);
     return command == ADMIN_GETCFG ? admin_read_config(part, r)
-                                   : admin_read_list(part, b->clock.time_ms, r);
+                                   : admin_read_list(b, part, r);
 }
 
 /* It leaves like a reply, so behind those before it, and the node runs it on its way. */

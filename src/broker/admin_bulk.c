@@ -92,7 +92,11 @@ void
 admin_bulk(struct broker *b, struct client *c, struct request *r)
 {
     uint64_t tag = 0;
-    unsigned code = r->code != 0 ? r->code : code_of(run(b, c, r, &tag));
+    bool needs_run = r->admin->command == ADMIN_REDRIVE && !r->admin->bulk.is_dry &&
+                     c->part->queue->subscription != NULL;
+    unsigned code = r->code != 0 ? r->code
+                    : needs_run  ? FAILURE_BY_RUN
+                                 : code_of(run(b, c, r, &tag));
     if (code != 0)
         reply_refuse(b, c, r, code, batch_barrier(b));
     else

@@ -1,15 +1,14 @@
 /* What administrators read: pages come from the trees that are ordered by id, so a page
- * costs its own length, wherever it begins. */
+ * costs a search for each of its rows, wherever it begins. */
 #include "broker/admin_read.h"
 
 #include "base/mem.h"
+#include "broker/dead_letters.h"
 #include "broker/inside.h"
 #include "broker/stats.h"
 #include "broker/story.h"
 #include "queue/sweep.h"
 #include "queue/trail.h"
-
-#include <assert.h>
 
 static bool
 is_of_dlq(enum admin_command command)
@@ -19,15 +18,16 @@ is_of_dlq(enum admin_command command)
 }
 
 struct message *
-admin_find_message(const struct part *part, const struct admin_fields *fields)
+admin_find_message(const struct broker *b,
+                   const struct part *part,
+                   const struct admin_fields *fields)
 {
     if (!fields->has_id)
         return NULL;
+    if (is_of_dlq(fields->command))
+        return dead_letters_find(b->state, part->queue, &fields->id);
     struct message *m = queue_message(part->queue, &fields->id);
-    if (m == NULL || (m->place == PLACE_DEAD) != is_of_dlq(fields->command))
-        return NULL;
-    assert(m->place != PLACE_NONE);
-    return m;
+    return m != NULL && m->place != PLACE_DEAD ? m : NULL;
 }
 
 static struct message_view
@@ -57,48 +57,70 @@ admin_read_message(struct message *m, struct request *r)
 }
 
 unsigned
-admin_read_story(const struct part *part, uint64_t now_ms, struct request *r)
+admin_read_story(const struct broker *b, const struct part *part, struct request *r)
 {
     const struct message *m =
-        r->admin->has_id ? queue_message(part->queue, &r->admin->id) : NULL;
+        r->admin->has_id ? story_find(b->state, part->queue, &r->admin->id) : NULL;
     if (m == NULL)
         return FAILURE_NO_MESSAGE;
     struct message_story *story = mem_try_alloc(sizeof *story);
     if (story == NULL)
         return FAILURE_NO_MEMORY;
-    message_story(m, now_ms, story);
+    message_story(part->queue, m, b->clock.time_ms, story);
     r->reply.shape = REPLY_STORY;
     r->reply.story = story;
     return 0;
 }
 
-/* The first message of the page. */
-static struct tree_node *
-page_begin(const struct tree *tree, const struct admin_fields *fields)
+/* What a list is of, by id: one tree, or the two of a subscription's dead letters. */
+struct listed {
+    const struct tree *trees[2];
+    size_t count;
+};
+
+/* The nearest message after id, or before it; without an id the first, or the last. NULL:
+ * there is none. */
+static const struct message *
+beside(const struct listed *l, const struct uuid *id, bool is_before)
 {
-    if (!fields->is_before)
-        return fields->is_open ? tree_first(tree)
-                               : message_ids_lower(tree, &fields->id, true);
-    struct tree_node *node =
-        fields->is_open ? NULL : message_ids_lower(tree, &fields->id, false);
-    node = node == NULL ? tree_last(tree) : tree_prev(node);
-    for (uint32_t i = 1; node != NULL && i < fields->count; i++) {
-        struct tree_node *before = tree_prev(node);
+    const struct message *nearest = NULL;
+    for (size_t i = 0; i < l->count; i++) {
+        const struct tree *tree = l->trees[i];
+        struct tree_node *node = id != NULL  ? message_ids_lower(tree, id, !is_before)
+                                 : is_before ? NULL
+                                             : tree_first(tree);
+        if (is_before)
+            node = node == NULL ? tree_last(tree) : tree_prev(node);
+        if (node == NULL)
+            continue;
+        const struct message *m = CONTAINER_OF(node, struct message, in_ids);
+        if (nearest == NULL || (uuid_compare(&m->id, &nearest->id) > 0) == is_before)
+            nearest = m;
+    }
+    return nearest;
+}
+
+/* The first message of the page. */
+static const struct message *
+page_begin(const struct listed *l, const struct admin_fields *fields)
+{
+    const struct message *m =
+        beside(l, fields->is_open ? NULL : &fields->id, fields->is_before);
+    for (uint32_t i = 1; fields->is_before && m != NULL && i < fields->count; i++) {
+        const struct message *before = beside(l, &m->id, true);
         if (before == NULL)
             break;
-        node = before;
+        m = before;
     }
-    return node;
+    return m;
 }
 
 /* A page of before ends in front of its id. */
 static bool
-is_in_page(const struct tree_node *node, const struct admin_fields *fields)
+is_in_page(const struct message *m, const struct admin_fields *fields)
 {
-    return node != NULL &&
-           (!fields->is_before || fields->is_open ||
-            uuid_compare(&CONTAINER_OF(node, struct message, in_ids)->id, &fields->id) <
-                0);
+    return m != NULL && (!fields->is_before || fields->is_open ||
+                         uuid_compare(&m->id, &fields->id) < 0);
 }
 
 /* Which dead letters a detailed list is about. */
@@ -107,7 +129,7 @@ filter_of(const struct admin_bulk *bulk, uint64_t now_ms)
 {
     uint64_t older_ms = (uint64_t)1000 * bulk->older_secs;
     struct record_sweep filter = {
-        .places = SWEEP_DEAD,
+        .places = SWEEP_DEAD | SWEEP_WAITING | SWEEP_HELD,
         .reasons = bulk->reasons,
         .key = slice_of(bulk->key, bulk->key_size),
     };
@@ -116,57 +138,56 @@ filter_of(const struct admin_bulk *bulk, uint64_t now_ms)
     return filter;
 }
 
-/* Rows of those that fit, from node on; looks at so many at most. */
-static uint32_t
-fill_detailed(struct tree_node *node,
-              uint64_t now_ms,
-              uint32_t most,
-              struct request *r,
-              struct message_view *rows)
+/* Rows of those that fit; looks at LIMIT_SWEEP_MESSAGES at most. */
+static void
+fill_page(const struct listed *l, uint64_t now_ms, uint32_t most, struct request *r)
 {
     const struct record_sweep filter = filter_of(&r->admin->bulk, now_ms);
-    uint32_t count = 0;
-    for (uint32_t looked = 0;
-         count < most && looked < LIMIT_SWEEP_MESSAGES && is_in_page(node, r->admin);
-         looked++, node = tree_next(node)) {
-        const struct message *m = CONTAINER_OF(node, struct message, in_ids);
-        r->reply.id = m->id;
+    const struct message *m = page_begin(l, r->admin);
+    struct reply *reply = &r->reply;
+    for (uint32_t looked = 0; reply->row_count < most &&
+                              looked < LIMIT_SWEEP_MESSAGES && is_in_page(m, r->admin);
+         looked++, m = beside(l, &m->id, false)) {
+        reply->id = m->id;
         if (!sweep_fits(&filter, m))
             continue;
-        rows[count] = view_of(m);
-        rows[count].dead_reason = story_dead_reason(m);
-        rows[count].dead_text = trail_get_text(m);
-        rows[count++].dead_ms = m->dead_ms;
+        struct message_view *row = &reply->rows[reply->row_count++];
+        *row = view_of(m);
+        if (reply->is_detailed) {
+            uint8_t reason = trail_death(m, &row->dead_ms);
+            row->dead_reason =
+                reason == 0 ? "unknown" : trail_reason(trail_of_death(reason));
+            row->dead_text = trail_get_text(m);
+        }
     }
-    r->reply.has_more = is_in_page(node, r->admin);
-    return count;
+    reply->has_more = is_in_page(m, r->admin);
 }
 
+_Static_assert(LIMIT_LIST_COUNT <= LIMIT_SWEEP_MESSAGES,
+               "a page without a filter is full");
+
 unsigned
-admin_read_list(const struct part *part, uint64_t now_ms, struct request *r)
+admin_read_list(const struct broker *b, const struct part *part, struct request *r)
 {
     const struct admin_fields *fields = r->admin;
     const struct queue *q = part->queue;
-    const struct tree *tree = is_of_dlq(fields->command) ? &q->dead : &q->messages;
+    const struct queue *dlq = dead_letters_queue(b->state, q);
+    bool is_dead = is_of_dlq(fields->command);
+    struct listed l = {{is_dead ? &q->dead : &q->messages}, 1};
+    if (is_dead && dlq != NULL)
+        l.trees[l.count++] = &dlq->messages;
+    uint64_t all = is_dead ? dead_letters_count(b->state, q) : q->messages.count;
     uint32_t most = fields->count < LIMIT_LIST_COUNT ? fields->count : LIMIT_LIST_COUNT;
-    if (most > tree->count)
-        most = (uint32_t)tree->count;
+    if (most > all)
+        most = (uint32_t)all;
     r->reply.shape = REPLY_LIST;
     r->reply.is_detailed = fields->is_detailed;
     if (most == 0)
         return 0;
-    struct message_view *rows = mem_try_calloc(most, sizeof *rows);
-    if (rows == NULL)
+    r->reply.rows = mem_try_calloc(most, sizeof *r->reply.rows);
+    if (r->reply.rows == NULL)
         return FAILURE_NO_MEMORY;
-    uint32_t count = 0;
-    struct tree_node *node = page_begin(tree, fields);
-    if (fields->is_detailed)
-        count = fill_detailed(node, now_ms, most, r, rows);
-    for (; !fields->is_detailed && count < most && is_in_page(node, fields);
-         node = tree_next(node))
-        rows[count++] = view_of(CONTAINER_OF(node, struct message, in_ids));
-    r->reply.rows = rows;
-    r->reply.row_count = count;
+    fill_page(&l, b->clock.time_ms, most, r);
     return 0;
 }
 

@@ -11,12 +11,15 @@ struct part;
 
 /* The message of a command: a dead one for the DLQ's commands, else a waiting or held
  * one. NULL when there is none, or no id. */
-struct message *admin_find_message(const struct part *part,
+struct message *admin_find_message(const struct broker *b,
+                                   const struct part *part,
                                    const struct admin_fields *fields);
 unsigned admin_read_message(struct message *m, struct request *r);
 /* Of one in any place. FAILURE_NO_MESSAGE: there is none. */
-unsigned admin_read_story(const struct part *part, uint64_t now_ms, struct request *r);
-unsigned admin_read_list(const struct part *part, uint64_t now_ms, struct request *r);
+unsigned
+admin_read_story(const struct broker *b, const struct part *part, struct request *r);
+unsigned
+admin_read_list(const struct broker *b, const struct part *part, struct request *r);
 unsigned admin_read_config(const struct part *part, struct request *r);
 /* FAILURE_NO_DATA for a day before the queue's first. */
 unsigned admin_check_day(const struct part *part, struct request *r);

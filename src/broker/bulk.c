@@ -9,6 +9,7 @@
 #include "broker/admin.h"
 #include "broker/audit.h"
 #include "broker/broker.h"
+#include "broker/dead_letters.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
 #include "broker/inside.h"
@@ -150,12 +151,21 @@ bulk_run(struct broker *b,
 {
     struct found found = {.is_sync = false};
     struct bulk_result result = {.count = 0};
-    struct queue_totals *totals = &part->queue->totals;
     assert(!bulk->is_redrive || bulk->places == SWEEP_DEAD);
     if (b->state->level < HF_LEVEL_SWEEPS)
         return ST_VERSION;
     if (bulk->is_redrive && b->is_full && !is_dry)
         return ST_FULL;
+    /* Not for expiry: NAME.dlq has a retention of its own. */
+    const struct queue *dlq = dead_letters_queue(b->state, part->queue);
+    struct bulk there = *bulk;
+    if (dlq != NULL && bulk->places == SWEEP_DEAD && !bulk->is_expiry &&
+        (is_dry || !bulk->is_redrive)) {
+        there.places = bulk->is_redrive ? SWEEP_WAITING : SWEEP_WAITING | SWEEP_HELD;
+        bulk = &there;
+        part = part_of(dlq);
+    }
+    struct queue_totals *totals = &part->queue->totals;
     look(part->queue, bulk, &found, &result);
     if (!is_dry && result.count > 0) {
         bool is_audited = audit_is_on(b) && !bulk->is_expiry;

@@ -11,5 +11,15 @@ uint64_t
 dead_letters_count(const struct state *s, const struct queue *q)
 {
     const struct queue *dlq = dead_letters_queue(s, q);
-    return q->counts.dead + (dlq != NULL ? dlq->counts.messages : 0);
+    return q->counts.dead + (dlq != NULL ? dlq->messages.count : 0);
+}
+
+struct message *
+dead_letters_find(const struct state *s, const struct queue *q, const struct uuid *id)
+{
+    const struct queue *dlq = dead_letters_queue(s, q);
+    struct message *m = queue_message(q, id);
+    if (m != NULL && m->place == PLACE_DEAD)
+        return m;
+    return dlq != NULL ? queue_message(dlq, id) : NULL;
 }

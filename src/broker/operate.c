@@ -9,6 +9,7 @@
 #include "broker/broker.h"
 #include "broker/call.h"
 #include "broker/client.h"
+#include "broker/dead_letters.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
 #include "broker/effects.h"
@@ -139,13 +140,6 @@ broker_create_queue(struct broker *b,
     return ST_OK;
 }
 
-/* The NAME.dlq of a subscription; NULL for others. */
-static struct queue *
-dlq_of(const struct broker *b, const struct queue *q)
-{
-    return q->subscription == NULL ? NULL : queue_dead_target(b->state, q);
-}
-
 /* The batch is pinned. */
 static void
 delete_queue(struct broker *b, struct queue *q)
@@ -178,7 +172,7 @@ broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch)
     if (subscription_of_dlq(b->state, q) != NULL ||
         (q->topic != NULL && q->topic->subscription_count > 0))
         return ST_CONFLICT;
-    struct queue *dlq = dlq_of(b, q);
+    struct queue *dlq = dead_letters_queue(b->state, q);
     batch_pin(b);
     runners_cancel(b, part_of(q)); /* so that each run has its end in the audit log */
     if (dlq != NULL)
@@ -210,8 +204,8 @@ broker_set_login(struct broker *b,
     batch_pin(b);
     *ret_batch = operate_decide(b, &record);
     if (set->role == ROLE_ADMIN &&
-        dlq_of(b, q) != NULL) { /* the same login is good there */
-        record.queue = dlq_of(b, q)->number;
+        dead_letters_queue(b->state, q) != NULL) { /* the same login is good there */
+        record.queue = dead_letters_queue(b->state, q)->number;
         operate_decide(b, &record);
     }
     batch_unpin(b);
@@ -222,7 +216,7 @@ broker_set_login(struct broker *b,
 static void
 pass_on_retention(struct broker *b, const struct queue *q)
 {
-    const struct queue *dlq = dlq_of(b, q);
+    const struct queue *dlq = dead_letters_queue(b->state, q);
     uint64_t secs = q->settings[SETTING_DLQ_RETENTION_SECS];
     if (dlq == NULL || dlq->settings[SETTING_RETENTION_SECS] == secs)
         return;

@@ -37,7 +37,8 @@ struct bulk_result {
 /* One step, in one record, so it happens whole or not at all: at most
  * LIMIT_SWEEP_MESSAGES are looked at. is_dry: only looks. ST_NOTLEADER, ST_NOTFOUND (no
  * such queue), ST_VERSION (the cluster's level is below HF_LEVEL_SWEEPS), ST_FULL (no
- * room, for a redrive). */
+ * room, for a redrive). A subscription's dead letters are counted and purged in its
+ * NAME.dlq; only a run redrives them. */
 enum status broker_bulk(struct broker *b,
                         struct slice name,
                         const struct bulk *bulk,

@@ -38,6 +38,7 @@ struct step {
     struct bytes moves;
     uint32_t moved;
     uint32_t most;
+    struct message *only; /* of struct run_spec */
     uint64_t stamp_ms;
     unsigned no_room; /* the failure at which it stopped, or 0 */
 };
@@ -186,13 +187,15 @@ walk(struct broker *b,
     const struct queue *from = run_source(b->state, q, run->kind);
     const struct tree *ids =
         run->kind == RUN_REDRIVE && from == q ? &q->dead : &from->messages;
-    struct tree_node *next = message_ids_lower(ids, &runner->seen, true);
+    struct tree_node *next = step->only != NULL
+                                 ? &step->only->in_ids
+                                 : message_ids_lower(ids, &runner->seen, true);
     for (int looked = 0; next != NULL && looked < LIMIT_SWEEP_MESSAGES; looked++) {
         struct message *m = CONTAINER_OF(next, struct message, in_ids);
         bool is_taken = run_takes(run, m) && !message_is_expired(m, b->clock.time_ms) &&
                         (from == q || m->given.origin == q->number);
         struct queue *to = is_taken ? run_destination(b->state, run, m) : NULL;
-        next = tree_next(next);
+        next = step->only != NULL ? NULL : tree_next(next);
         if (to != NULL) {
             step->no_room = check_room(b, m, to);
             if (step->no_room != 0 || step->moved == step->most)
@@ -228,7 +231,9 @@ add_step(struct broker *b,
 static void
 replay_step(struct broker *b, struct runner *runner, const struct queue_run *running)
 {
-    const struct queue_run run = *running; /* the step makes a new list */
+    struct queue_run run = *running; /* the step makes a new list */
+    if (run.kind == RUN_DRY_REPLAY)  /* its rate is for the estimate alone */
+        run.rate = 0;
     struct feed_result result = feeder_replay(
         b, &runner->feeder, &run, run.rate == 0 ? UINT32_MAX : step_messages(&run));
     if (result.is_done)
@@ -277,10 +282,11 @@ runner_step(struct broker *b, struct runner *runner)
 
 /* A run of one step. */
 static void
-move_some(struct broker *b, struct runner *runner, uint32_t most)
+move_some(struct broker *b, struct runner *runner, const struct run_spec *spec)
 {
+    uint32_t most = spec->most;
     const struct queue_run *run = run_running(runner->part->queue, runner->kind);
-    struct step step = {.most = most};
+    struct step step = {.most = most, .only = spec->only};
     while (!walk(b, runner, run, &step) && step.moved < most && step.no_room == 0)
         ; /* bound: the dead letters */
     if (step.moved > 0)
@@ -334,8 +340,6 @@ plan_replay(const struct broker *b,
     uint64_t now_ms = b->clock.time_ms > t->last_ms ? b->clock.time_ms : t->last_ms;
     if (spec->before_ms == 0 || spec->before_ms > now_ms)
         run->before_ms = now_ms + 1;
-    if (run->kind == RUN_DRY_REPLAY)
-        run->rate = 0;
     run->from_ms = spec->from_ms;
     run->cursor = topic_seek(t, spec->from_ms);
     for (uint32_t i = t->first; i < t->count; i++)
@@ -411,7 +415,7 @@ broker_start_run(struct broker *b, const struct queue *q, const struct run_spec 
     decide(b, part_of(q), &run);
     runner_new(b, part_of(q), &run);
     if (spec->most != 0)
-        move_some(b, part_of(q)->runners[run.kind], spec->most);
+        move_some(b, part_of(q)->runners[run.kind], spec);
     batch_unpin(b);
     return 0;
 }

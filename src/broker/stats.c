@@ -3,6 +3,7 @@
 #include "broker/stats.h"
 
 #include "base/mem.h"
+#include "broker/dead_letters.h"
 #include "broker/inside.h"
 #include "broker/timer.h"
 #include "queue/history.h"
@@ -17,7 +18,9 @@
 #define MISSED_MS    10000 /* a row that should have been made within this is made */
 
 void
-part_live(const struct part *part, uint64_t columns[STATS_COLUMNS])
+part_live(const struct broker *b,
+          const struct part *part,
+          uint64_t columns[STATS_COLUMNS])
 {
     const struct queue_counts *counts = &part->queue->counts;
     const uint64_t *logged_in = part->logged_in[QUEUE_DISTRIBUTE];
@@ -27,7 +30,7 @@ part_live(const struct part *part, uint64_t columns[STATS_COLUMNS])
     columns[3] = counts->saved_sessions;
     columns[4] = logged_in[ROLE_ADMIN];
     columns[5] = counts->held;
-    columns[6] = counts->dead;
+    columns[6] = dead_letters_count(b->state, part->queue);
     columns[7] = part->delayed;
     columns[8] = counts->durable;
 }
@@ -158,7 +161,7 @@ stats_row(struct broker *b, struct part *part)
     record.type = RECORD_STATS_ROW;
     record.queue = part->queue->number;
     record.stats.at_secs = row_time(b, part, SETTING_STATS_FREQUENCY_SECS);
-    part_live(part, record.stats.columns);
+    part_live(b, part, record.stats.columns);
     if (!is_idle(b, part->queue->stats, record.stats.columns, STATS_COLUMNS))
         add(b, part, &record);
     trim(b, part, false);
@@ -203,7 +206,7 @@ broker_queue_live(const struct broker *b,
 {
     struct part nobody = {.queue = (struct queue *)(uintptr_t)q};
     const struct part *part = b->is_leading ? part_of(q) : &nobody;
-    part_live(part, ret_live->columns);
+    part_live(b, part, ret_live->columns);
     ret_live->copy_publishers = part->logged_in[QUEUE_COPY][ROLE_PUBLISHER];
     ret_live->copy_subscribers = part->logged_in[QUEUE_COPY][ROLE_SUBSCRIBER];
     ret_live->tasks = part->tasks;

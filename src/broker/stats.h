@@ -15,7 +15,9 @@ struct broker;
 struct part;
 
 /* The nine columns of getlivestats. */
-void part_live(const struct part *part, uint64_t columns[STATS_COLUMNS]);
+void part_live(const struct broker *b,
+               const struct part *part,
+               uint64_t columns[STATS_COLUMNS]);
 /* Sets the timers of the next rows by the present settings. */
 void stats_schedule(struct broker *b, struct part *part);
 /* The same as a term begins; a row that is missing comes first. */

@@ -2,6 +2,7 @@
  * trail, if it has one. */
 #include "broker/story.h"
 
+#include "broker/dead_letters.h"
 #include "queue/trail.h"
 
 #include <assert.h>
@@ -33,8 +34,15 @@ place_name(const struct message *m, uint64_t now_ms)
     return is_delayed ? "delayed" : names[m->place];
 }
 
-const char *
-story_dead_reason(const struct message *m)
+const struct message *
+story_find(const struct state *s, const struct queue *q, const struct uuid *id)
+{
+    const struct message *m = queue_message(q, id);
+    return m != NULL ? m : dead_letters_find(s, q, id);
+}
+
+static const char *
+dead_reason(const struct message *m)
 {
     return trail_reason(trail_of_death(m->dead_reason));
 }
@@ -64,16 +72,19 @@ add_present(struct message_story *story, const struct message *m)
         add(story, m->deliveries == 1 ? m->given.first_ms : 0, 0,
             trail_name(TRAIL_HELD), BY_LEASE);
     if (m->place == PLACE_DEAD && trail == NULL)
-        add(story, m->dead_ms, 0, trail_name(TRAIL_NACKED), story_dead_reason(m));
+        add(story, m->dead_ms, 0, trail_name(TRAIL_NACKED), dead_reason(m));
 }
 
 void
-message_story(const struct message *m, uint64_t now_ms, struct message_story *ret_story)
+message_story(const struct queue *q,
+              const struct message *m,
+              uint64_t now_ms,
+              struct message_story *ret_story)
 {
     const struct trail *trail = m->trail;
     *ret_story = (struct message_story){
         .id = m->id,
-        .place = place_name(m, now_ms),
+        .place = m->queue != q ? "dead" : place_name(m, now_ms),
         .lease_until_ms = m->place == PLACE_LEASED ? m->until_ms : 0,
         .deliveries = m->deliveries,
         .dropped = trail == NULL ? 0 : trail->dropped,

@@ -5,12 +5,14 @@
 #include "parcel/story.h"
 #include "queue/state.h"
 
-/* Of a message that is in its queue, at cluster time now_ms. */
-void message_story(const struct message *m,
+/* A message of q, or one of its dead letters; NULL: there is none. */
+const struct message *
+story_find(const struct state *s, const struct queue *q, const struct uuid *id);
+/* Of such a message, at cluster time now_ms. */
+void message_story(const struct queue *q,
+                   const struct message *m,
                    uint64_t now_ms,
                    struct message_story *ret_story);
-/* Why a dead letter is one: nack, moved or damaged. */
-const char *story_dead_reason(const struct message *m);
 /* All zero unless it is a message of a topic that waits or is held as a dead letter. */
 struct death story_death(const struct message *m);
 

@@ -1,25 +1,45 @@
 /* Commands: the noun dlq: dead letters go back among the waiting, or for good. */
 #include "base/json.h"
+#include "broker/dead_letters.h"
+#include "control/caller.h"
 #include "control/commands_bulk.h"
 #include "queue/level.h"
 #include "queue/sweep.h"
 
+/* Every redrive of a subscription is a run, so that its pause and its limits hold. */
 static void
-redrive_one(struct command *command, const struct command_args *args)
+redrive_one_by_run(struct command *command, const struct queue *q, struct message *m)
 {
-    const struct queue *q = command_find_queue(command, args);
+    struct broker *b = replica_broker(command->node->replica);
+    const struct run_spec spec = {.kind = RUN_REDRIVE, .most = 1, .only = m};
+    if (m->place != PLACE_WAITING)
+        command_fail(command, EXIT_REFUSED,
+                     "the message does not wait in %s: see 'msg history' there",
+                     m->queue->name);
+    else
+        command_answer_start(command, q, &spec, broker_start_run(b, q, &spec));
+}
+
+static void
+redrive_one(struct command *command,
+            const struct command_args *args,
+            const struct queue *q)
+{
     struct uuid id;
     uint64_t batch = 0;
     struct json_writer w;
-    if (q == NULL)
-        return;
     if (!command_read_id(args->word, &id)) {
         command_fail(command, EXIT_USAGE, "'%s' is not the id of a message",
                      args->word);
         return;
     }
-    const struct message *m = queue_message(q, &id);
-    bool is_there = m != NULL && m->place == PLACE_DEAD;
+    struct message *m =
+        dead_letters_find(replica_state(command->node->replica), q, &id);
+    bool is_there = m != NULL;
+    if (is_there && m->queue != q && !args->is_dry) {
+        redrive_one_by_run(command, q, m);
+        return;
+    }
     enum status st = is_there ? ST_OK : ST_NOTFOUND;
     struct broker *b = replica_broker(command->node->replica);
     if (is_there && args->is_dry)
@@ -60,13 +80,27 @@ run_dlq_redrive(struct command *command)
                      "last two");
         return;
     }
+    const struct queue *q = command_find_queue(command, &args);
+    if (q == NULL || !caller_needs(command, ACCESS_MANAGE, q->name))
+        return;
     bool needs_run = args.rate != 0 || args.has_no_wait;
     bool has_runs = replica_state(command->node->replica)->level >= HF_LEVEL_RUNS;
     if (needs_run && !args.is_all)
         command_fail(command, EXIT_USAGE, "--rate and --no-wait go with --all");
+    else if (q->topic != NULL)
+        command_fail_code(command, FAILURE_IS_TOPIC);
+    else if (command_kind_of(command, q) == KIND_DLQ)
+        command_fail(command, EXIT_USAGE,
+                     "%s has the dead letters of a subscription: name the subscription",
+                     q->name);
+    else if (q->subscription != NULL && args.count > RUN_STEP_MESSAGES)
+        command_fail(command, EXIT_USAGE,
+                     "--count is at most %d for a subscription: take --all",
+                     RUN_STEP_MESSAGES);
     else if (args.word != NULL)
-        redrive_one(command, &args);
-    else if (args.is_all && !args.is_dry && (has_runs || needs_run))
+        redrive_one(command, &args, q);
+    else if ((args.is_all || q->subscription != NULL) && !args.is_dry &&
+             (has_runs || needs_run))
         command_bulk_run(command, &args, RUN_REDRIVE);
     else
         command_bulk(command, &args, true, SWEEP_DEAD);
@@ -88,7 +122,7 @@ run_dlq_purge(struct command *command)
 }
 
 const struct command_info COMMANDS_DLQ[] = {
-    {"dlq", "redrive", COMMAND_AT_LEADER, 1, 12, run_dlq_redrive,
+    {"dlq", "redrive", COMMAND_BY_RIGHT, 1, 12, run_dlq_redrive,
      "dlq redrive ID|--all|--count N [--queue NAME] [--filter NAME=VALUE,...] "
      "[--dry-run] [--rate N] [--no-wait]"},
     {"dlq", "purge", COMMAND_AT_LEADER, 0, 8, run_dlq_purge,

@@ -100,13 +100,13 @@ run_msg_history(struct command *command)
     const struct queue *q = command_find_queue(command, &args);
     if (q == NULL)
         return;
-    const struct message *m = queue_message(q, &id);
+    const struct message *m = story_find(replica_state(command->node->replica), q, &id);
     if (m == NULL) {
         command_fail(command, EXIT_NOT_FOUND, "there is no message %s in queue %s",
                      args.word, q->name);
         return;
     }
-    message_story(m, broker_cluster_time_ms(b), &story);
+    message_story(q, m, broker_cluster_time_ms(b), &story);
     put_story(command, q, &story);
     command_wait_batch(command, broker_barrier(b)); /* this node still leads */
 }

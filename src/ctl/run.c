@@ -125,8 +125,13 @@ run_command(const struct options *o,
         code = agree(o, c, argc > used ? argv[used] : NULL);
     if (code != CTL_DONE)
         return code;
-    if (o->state->is_client && c->wss_cb != NULL)
-        return c->wss_cb(o, argc - used, argv + used);
+    bool needs_run =
+        (o->given & (OPT(RATE) | OPT(NO_WAIT))) != 0 && (c->ways & ON_SOCKET) != 0;
+    if (o->state->is_client && c->wss_cb != NULL && !needs_run) {
+        code = c->wss_cb(o, argc - used, argv + used);
+        if (o->state->ask_cb == NULL) /* else it was a subscription: admin_ask() */
+            return code;
+    }
     if (o->state->is_client)
         o->state->ask_cb = admin_ask_remote;
     if (c->run_cb != NULL)

@@ -219,7 +219,8 @@ sweep_is_good(const struct record_sweep *sweep)
         sweep->places != 0 && (sweep->places & ~(SWEEP_WAITING | SWEEP_HELD)) == 0;
     if (!is_dead && (!is_alive || sweep->is_redrive))
         return false;
-    if (!is_dead && (sweep->reasons != 0 || sweep->before_ms != 0))
+    bool may_be_dlq = sweep->places == (SWEEP_WAITING | SWEEP_HELD);
+    if (!is_dead && !may_be_dlq && (sweep->reasons != 0 || sweep->before_ms != 0))
         return false;
     return sweep->count > 0 && sweep->count <= LIMIT_SWEEP_MESSAGES &&
            sweep->reasons < 1u << DEAD_REASONS && sweep->key.size <= LIMIT_KEY_BYTES &&

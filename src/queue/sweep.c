@@ -1,6 +1,8 @@
 /* Sweeps: see the header. */
 #include "queue/sweep.h"
 
+#include "queue/trail.h"
+
 #include <assert.h>
 
 void
@@ -19,12 +21,13 @@ sweep_fits(const struct record_sweep *fields, const struct message *m)
     enum place place = m->place == PLACE_LEASED ? PLACE_HELD : m->place;
     if ((fields->places & 1u << place) == 0)
         return false;
-    if (m->place == PLACE_DEAD && fields->reasons != 0 &&
-        (fields->reasons & 1u << m->dead_reason) == 0)
-        return false;
-    if (m->place == PLACE_DEAD && fields->before_ms != 0 &&
-        m->dead_ms >= fields->before_ms)
-        return false;
+    if (fields->reasons != 0 || fields->before_ms != 0) {
+        uint64_t dead_ms = 0;
+        uint8_t reason = trail_death(m, &dead_ms);
+        if ((fields->reasons != 0 && (fields->reasons >> reason & 1) == 0) ||
+            (fields->before_ms != 0 && dead_ms >= fields->before_ms))
+            return false;
+    }
     if (fields->is_redrive && m->is_damaged)
         return false;
     return fields->key.size == 0 || slice_equal(fields->key, message_key(m));

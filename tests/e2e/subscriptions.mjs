@@ -3,8 +3,11 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { Client, Cluster, program, until } from "./lib.mjs";
 
+/** A time before every message of a test. */
+export const EARLY = new Date(Date.now() - 3600000).toISOString();
+
 /** holdfastctl: its exit code and what it printed. */
-export function holdfastctl(args, env = {}) {
+function holdfastctl(args, env = {}) {
   return new Promise((done) => execFile(program("ctl", "holdfastctl"), args, { env: { ...process.env, ...env } },
     (error, out, err) => done({ code: error?.code ?? 0, out, err })));
 }
@@ -37,6 +40,19 @@ export class Topics {
     const r = await this.ctl(line, ...more);
     assert.match(r.err, words, line);
     assert.equal(r.code, exit, r.err);
+  }
+
+  /** A topic NAME-topic with the subscription NAME, which has these options. Gives the topic. */
+  async pair(name, ...options) {
+    await this.json(`topic create ${name}-topic`);
+    await this.json(`subscription create ${name} --topic ${name}-topic`, ...options);
+    return `${name}-topic`;
+  }
+
+  /** As a client, with the administrator's login of that name. */
+  remote(name, line) {
+    const { username, password } = this.made[name].logins.admin;
+    return holdfastctl([...line.split(" "), "--url", this.url(name), "--ca", this.cluster.info.ca], { HOLDFAST_USERNAME: username, HOLDFAST_PASSWORD: password });
   }
 
   show(name) {

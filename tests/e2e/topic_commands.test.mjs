@@ -1,7 +1,8 @@
 // The commands of topics and subscriptions, over the control socket and over wss, and who may give them.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { holdfastctl, numbered, Topics } from "./subscriptions.mjs";
+import { until } from "./lib.mjs";
+import { numbered, Topics } from "./subscriptions.mjs";
 
 const DENIED = 660;
 let t;
@@ -110,6 +111,7 @@ test("an access key logs in as an administrator with its own rights, until it en
   const code = async (...args) => (await t.client(...args)).loginReply.code;
   assert.deepEqual([await code("cms", "admin", reader), await code("app", "publisher", reader), await code("app", "admin", { ...reader, password: reader.password.slice(0, -1) })],
     [DENIED, 107, 107]);
+  assert.equal(await code("app.dlq", "admin", reader), undefined);
   const c = await t.client("app", "admin", reader);
   await expect(c, [
     [0, { cmd: "getmsgs", after: "", count: 1 }],
@@ -147,9 +149,20 @@ test("L4 who has a subscription alone cannot undo what its topic's owner has dec
 });
 
 test("holdfastctl says the same as a client and on a node", async () => {
-  const { username, password } = t.made.news.logins.admin;
-  const remote = (line) => holdfastctl([...line.split(" "), "--url", t.url("news"), "--ca", t.cluster.info.ca], { HOLDFAST_USERNAME: username, HOLDFAST_PASSWORD: password });
+  const remote = (line) => t.remote("news", line);
   for (const line of ["subscription list", "subscription show app", "topic set news archive-days=30 --json", "topic set news archive-days=0", "subscription set cms --kinds , --json"])
     assert.deepEqual(await remote(line), await t.ctl(line));
   assert.equal((await remote("topic delete news --yes")).code, 8);
+});
+
+test("a client that goes, and a node that stops, in the middle of commands leave all whole", async () => {
+  const login = await key("hasty", "*:admin");
+  const [gone, stays] = [await t.client("demo", "admin", login), await t.client("demo", "admin", login)];
+  gone.socket.send(JSON.stringify({ cmd: "topic create", name: "gone" }), () => gone.drop());
+  for (let i = 0; i < 100; i++) stays.send({ cmd: "topic create", name: `hasty${i}` });
+  const first = await stays.reply();
+  await t.cluster.command("stop", "1");
+  await stays.closed;
+  await t.cluster.command("start", "1");
+  for (const reply of [first, ...stays.frames]) await until(() => t.json(`topic show ${reply.result.queue}`));
 });

@@ -154,6 +154,7 @@ put_queues(struct top *t, size_t width, struct bytes *out)
 {
     static const char *const heads[] = {"queue", "messages", "held",   "dead",
                                         "in/s",  "acked/s",  "clients"};
+    static const char *const counts[] = {"messages", "unacknowledged", "dead_letter"};
     struct json_object whole, q;
     struct grid g;
     struct slice element;
@@ -167,13 +168,19 @@ put_queues(struct top *t, size_t width, struct bytes *out)
     while (is_there && answer_next(&rest, &element)) { /* bound: the array */
         if (json_parse(&q, element) != JSON_IS_OBJECT)
             continue;
+        struct slice kind = answer_text(&q, "kind");
+        if (slice_equal(kind, slice_from_text("dlq")))
+            continue; /* its subscription's row has them */
+        bool is_topic = slice_equal(kind, slice_from_text("topic"));
         struct rates r = rates_of(t, &q);
         grid_put(&g, answer_text(&q, "queue"));
-        grid_put_u64(&g, answer_u64(&q, "messages"));
-        grid_put_u64(&g, answer_u64(&q, "unacknowledged"));
-        grid_put_u64(&g, answer_u64(&q, "dead_letter"));
+        for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++)
+            if (is_topic)
+                grid_put_text(&g, "-");
+            else
+                grid_put_u64(&g, answer_u64(&q, counts[i]));
         put_rate(&g, r.is_known, r.in);
-        put_rate(&g, r.is_known, r.out);
+        put_rate(&g, r.is_known && !is_topic, r.out);
         grid_put_u64(&g, answer_u64(&q, "publishers") + answer_u64(&q, "subscribers") +
                              answer_u64(&q, "polls"));
     }

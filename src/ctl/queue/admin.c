@@ -87,6 +87,10 @@ admin_ask(struct admin *a, struct slice request)
     enum ctl_exit code = admin_exchange(a, request);
     if (code != CTL_DONE)
         return code;
+    if (answer_code(&a->fields) == FAILURE_BY_RUN) {
+        o->state->ask_cb = admin_ask_remote;
+        return CTL_REFUSED;
+    }
     if (answer_code(&a->fields) == FAILURE_NO_MESSAGE)
         return ctl_fail(o, CTL_NOT_FOUND, "there is no such message");
     if (answer_code(&a->fields) != 0)

@@ -21,7 +21,8 @@ struct admin {
 enum ctl_exit admin_begin(struct admin *a, const struct options *o) MUST_USE;
 void admin_end(struct admin *a); /* also after a failed admin_begin */
 /* {"cmd":cmd, ...} out, its reply back. CTL_DONE: a good reply is in a. A failure code
- * was said; no such message is CTL_NOT_FOUND. */
+ * was said; no such message is CTL_NOT_FOUND. FAILURE_BY_RUN is not said: it sets
+ * ask_cb, and the command begins anew as a node's. */
 enum ctl_exit admin_ask(struct admin *a, struct slice request) MUST_USE;
 /* The same, but a failure code is the caller's to look at. */
 enum ctl_exit admin_exchange(struct admin *a, struct slice request) MUST_USE;

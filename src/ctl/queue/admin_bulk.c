@@ -161,10 +161,6 @@ ctl_dlq_redrive(const struct options *o, int argc, char **argv)
             o, CTL_USAGE,
             "one of ID, --all and --count is wanted; --filter goes with the "
             "latter two");
-    if ((o->given & (OPT(RATE) | OPT(NO_WAIT))) != 0)
-        return ctl_fail(
-            o, CTL_USAGE,
-            "--rate and --no-wait need a run, which is started on a node (--socket)");
     return argc == 0 ? run_bulk(&b) : redrive_one(&b, argv[0]);
 }
 
