@@ -194,6 +194,8 @@ check_admin(const struct said *m, const struct request *r)
 {
     const struct admin_fields *f = r->admin;
     require(f->command <= ADMIN_REMOTE);
+    require(f->command != ADMIN_REMOTE ||
+            slice_equal(blob_slice(f->remote.request), m->payload));
     check_settings(&f->settings);
     require((f->publish.body != NULL) == (f->command == ADMIN_ADDMSG && r->code == 0));
     check_publish(m, &f->publish);

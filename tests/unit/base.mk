@@ -5,6 +5,7 @@ tests_unit_test_base_SOURCES = \
 	tests/unit/base/suites.h \
 	tests/unit/base/test_blob.c \
 	tests/unit/base/test_bytes.c \
+	tests/unit/base/test_calendar.c \
 	tests/unit/base/test_crc32c.c \
 	tests/unit/base/test_file.c \
 	tests/unit/base/test_heap.c \

@@ -1,0 +1,44 @@
+/* Fuzz target of control/remote, the arguments of commands and base/calendar. The input is
+ * an administrator's request of two words.
+ *
+ * Besides not crashing: only a command that asks for rights is let through, its words are
+ * UTF-8, and a refusal has a code and a reason in UTF-8. */
+#include "base/calendar.h"
+#include "base/text.h"
+#include "control/command.h"
+#include "control/commands_args.h"
+#include "control/remote.h"
+#include "tests/fuzz/fuzz.h"
+
+#define NOW_MS UINT64_C(1800000000000)
+
+static void
+done_cb(void *ctx, struct command *command)
+{
+    unsigned code = remote_code(command);
+    (void)ctx;
+    require(code == 0 || code == FAILURE_COMMAND || code == FAILURE_ARGUMENT);
+    require((code == 0) == (command->text.size == 0));
+    require(utf8_is_valid(slice_of(command->text.data, command->text.size)));
+}
+
+int
+LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct command_args args;
+    if (!utf8_is_valid(slice_of(data, size)))
+        return 0;
+    struct command *command = command_new(NULL, done_cb, NULL);
+    if (!remote_read(command, slice_of(data, size)))
+        return 0;
+    require(command_place(command) == COMMAND_BY_RIGHT);
+    for (size_t i = 0; i < command->argc; i++) {
+        uint64_t ms = 0;
+        require(utf8_is_valid(slice_from_text(command->argv[i])));
+        require(calendar_parse(command->argv[i], NOW_MS, &ms) != ST_OK ||
+                ms < UINT64_C(1) << 48);
+    }
+    if (command_read_args(command, ~(unsigned)COMMAND_NO_WORD, &args))
+        command_done(command);
+    return 0;
+}
