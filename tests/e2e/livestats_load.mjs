@@ -10,6 +10,12 @@ const pick = (list) => list[below(list.length)];
 export const LONG_DELAY = 3600;
 const TRIES = 40;
 
+/** Its body begins with its durability, which a delivery does not tell. */
+function anyDurability(text) {
+  const durability = below(3);
+  return { body: `${durability}${text}`, durability };
+}
+
 /** A client that comes back, at another node, for as long as it is wanted. */
 class Actor {
   constructor(cluster, index) {
@@ -75,7 +81,7 @@ export class Publisher extends Actor {
   }
 
   message() {
-    const fields = { body: "x".repeat(below(2000)), durability: below(3) };
+    const fields = anyDurability("x".repeat(below(2000)));
     if (chance(0.3)) fields.delay = pick([1, LONG_DELAY]);
     if (chance(0.3)) fields.publisherkey = "key";
     return fields;
@@ -108,7 +114,7 @@ export class Subscriber extends Actor {
     const reply = await client.ask(this.cluster.login("subscriber", { capacity: this.capacity, ...resume })).catch(lost);
     if (reply.code === 109 && this.mayBeGone && ++this.tries > TRIES) this.forget();
     if (reply.status !== "Success.") throw new Error(`login: ${JSON.stringify(reply)}, try ${this.tries}, ${this.mayBeGone ? "may be gone" : "is there"}; ${this.story}`);
-    Object.assign(this, { sessionid: reply.sessionid, tries: 0 });
+    Object.assign(this, { sessionid: reply.sessionid, tries: 0, isLeaving: false });
     return client;
   }
 
@@ -120,7 +126,8 @@ export class Subscriber extends Actor {
     if (frame.deleted || frame.movedtodlq) {
       this.held.delete(frame.id);
     } else {
-      this.mayBeGone = false;
+      // A durable message proves that the next leader knows the session, unless a logout is on its way.
+      if (!frame.body.startsWith("0") && !this.isLeaving) this.mayBeGone = false;
       this.held.add(frame.id);
     }
   }
@@ -138,7 +145,7 @@ export class Subscriber extends Actor {
   }
 
   async logout() {
-    this.mayBeGone = true; // if the reply does not come
+    this.mayBeGone = this.isLeaving = true; // if the reply does not come
     await this.client.ask({ logout: true });
     this.client = null;
     this.forget();
@@ -164,7 +171,7 @@ export class Administrator extends Actor {
       const reply = await this.client.ask({ cmd: isDead ? "deldlqmsg" : pick(["delmsg", "movetodlq"]), id: row.split(",")[0] });
       assert.ok(reply.status === "Success." || [301, 413].includes(reply.code), JSON.stringify(reply));
     }
-    if (chance(0.3)) await this.client.ask({ cmd: "addmsg", body: "added", durability: below(3) });
+    if (chance(0.3)) await this.client.ask({ cmd: "addmsg", ...anyDurability("added") });
     await sleep(20);
   }
 }
