@@ -19,6 +19,7 @@
 
 #define READING_BYTES (1u << 20) /* with its tail, at most */
 #define AGAIN_MOST_MS 200
+#define STALLED_MS    1000
 #define CROWDED_BYTES (1u << 20)
 
 /* --- Subscriptions --- */
@@ -339,6 +340,7 @@ go_on(struct broker *b, struct feeder *f, struct step *step)
 {
     uint64_t now_ms = b->clock.time_ms;
     uint64_t pause_ms = least((now_ms - f->going_ms) / 2, AGAIN_MOST_MS);
+    f->lacks_room = !step->may_read;
     if (f->batch >= b->batches.first || b->is_quiet)
         return 0;
     if (b->is_full || b->is_memory_short)
@@ -362,6 +364,20 @@ go_on(struct broker *b, struct feeder *f, struct step *step)
     if (status == ST_AGAIN && (step->run == NULL || step->run->rate == 0))
         ask(b, f, step->cursor.position, ARCHIVE_READS / 2);
     return 0;
+}
+
+const char *
+feeder_waits_for(const struct broker *b, const struct feeder *f)
+{
+    if (b->clock.time_ms < f->going_ms + STALLED_MS)
+        return NULL;
+    if (b->is_full || b->is_memory_short)
+        return b->is_full ? "room on the disks" : "memory";
+    if (f->lacks_room)
+        return "a consumer: the subscription has no room for more";
+    if (is_in_queue(f->part->queue, &f->awaited))
+        return "a consumer: the next message is still in the subscription";
+    return f->failing_ms != 0 ? "a file of the archive: see 'archive status'" : NULL;
 }
 
 /* The cursor itself; or, when the archive no longer has what comes next, the first place

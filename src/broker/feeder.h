@@ -23,6 +23,7 @@ struct feeder {
     uint64_t failing_ms; /* since when its reads fail; 0: they do not */
     uint32_t need_bytes; /* the next message is longer than a read; or 0 */
     bool is_suspect;
+    bool lacks_room;     /* when it looked last */
     struct uuid awaited; /* the next message is still in the subscription */
 };
 
@@ -50,6 +51,8 @@ struct feed_result feeder_replay(struct broker *b,
                                  const struct queue_run *run,
                                  uint32_t most);
 void feeder_fini(struct feeder *f);
+/* As broker_run_waits_for(). */
+const char *feeder_waits_for(const struct broker *b, const struct feeder *f);
 /* The part's TIMER_CATCH_UP has fired. */
 void feeder_catch_up(struct broker *b, struct part *part);
 /* A message was published to that topic. */

@@ -228,6 +228,16 @@ add_step(struct broker *b,
     dispatch_soon(b, runner->part); /* what left may have held its key back */
 }
 
+const char *
+broker_run_waits_for(const struct broker *b,
+                     const struct queue *q,
+                     const struct queue_run *run)
+{
+    if (!b->is_leading || run->state != RUN_RUNNING || !run_is_replay(run->kind))
+        return NULL;
+    return feeder_waits_for(b, &part_of(q)->runners[run->kind]->feeder);
+}
+
 static void
 replay_step(struct broker *b, struct runner *runner, const struct queue_run *running)
 {

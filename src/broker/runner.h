@@ -41,6 +41,12 @@ unsigned broker_cancel_run(struct broker *b,
                            const struct queue *q,
                            const struct uuid *id) MUST_USE;
 
+/* What a replay waits for that has not got on for a second, in words for people; static.
+ * NULL for every other run. */
+const char *broker_run_waits_for(const struct broker *b,
+                                 const struct queue *q,
+                                 const struct queue_run *run);
+
 /* --- For src/broker --- */
 
 void runners_begin(struct broker *b, struct part *part);

@@ -98,6 +98,12 @@ command_put_run(struct command *command,
                      (unsigned long long)run->total, q->name,
                      run->kind == RUN_REDRIVE ? "redriven" : "moved",
                      run->target != 0 ? " to " : "", run->target_name);
+    const char *waits_for =
+        broker_run_waits_for(replica_broker(command->node->replica), q, run);
+    if (waits_for != NULL) {
+        json_put_string(w, "waits_for", waits_for);
+        bytes_printf(text, ". It waits for %s", waits_for);
+    }
     json_object_end(w);
     if (run->state == RUN_FAILED)
         bytes_printf(text, ". %s", failure_text(run->failure));

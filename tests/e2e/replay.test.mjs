@@ -67,6 +67,7 @@ test("P5 a replay waits at 10,000 messages, and new ones arrive meanwhile", asyn
   await t.publish("p5-topic", numbered(1));
   const { messages, replay: { state, moved } } = await t.show("p5");
   assert.deepEqual([messages, state, moved], [10001, "running", 10000]);
+  await until(async () => /no room/.test((await t.json(`replay show ${run}`)).waits_for));
   await t.json("msg purge --queue p5 --yes");
   assert.equal((await t.json(`replay watch ${run}`)).moved, 10050);
 });

@@ -17,6 +17,7 @@
 struct seen {
     char id[UUID_TEXT_SIZE + 1];
     char state[16];
+    char waits_for[128]; /* or empty */
     uint64_t moved;
     uint64_t total;
 };
@@ -34,6 +35,8 @@ read_run(const struct control_answer *a, struct seen *seen)
                   answer_copy_text(&run, "state", seen->state, sizeof seen->state) &&
                   seen->id[0] != '\0';
     if (is_run) {
+        (void)!answer_copy_text(&run, "waits_for", seen->waits_for,
+                                sizeof seen->waits_for);
         seen->moved = answer_u64(&run, "moved");
         seen->total = answer_u64(&run, "total");
     }
@@ -71,6 +74,7 @@ watch(const struct options *o, struct control_answer *a)
 {
     struct progress progress;
     struct seen seen;
+    struct seen told = {.moved = 0};
     enum ctl_exit code = CTL_DONE;
     int pause_ms = PAUSE_LEAST_MS;
     ctl_progress_begin(&progress, "run", PROGRESS_COUNT);
@@ -78,6 +82,11 @@ watch(const struct options *o, struct control_answer *a)
         if (strcmp(seen.state, "running") != 0) {
             a->exit = strcmp(seen.state, "finished") == 0 ? CTL_DONE : CTL_FAILED;
             break;
+        }
+        if (seen.waits_for[0] != '\0' && strcmp(seen.waits_for, told.waits_for) != 0) {
+            ctl_progress_end(&progress);
+            ctl_note(o, "the run waits for %s", seen.waits_for);
+            told = seen;
         }
         ctl_progress_update(&progress, seen.moved, seen.total);
         (void)poll(NULL, 0, pause_ms);

@@ -83,6 +83,9 @@ START_TEST(P4_a_replay_waits_for_a_message_that_is_still_there)
     news_pass(&n, 50);
     expect(RUN_RUNNING, 1, 0);
     ck_assert_uint_eq(n.read_bytes, n.w.archive.size);
+    const struct queue *q = world_queue(&n.w);
+    ck_assert_str_eq(broker_run_waits_for(n.w.b, q, run_by_age(q, 0)),
+                     "a consumer: the next message is still in the subscription");
     ck_assert_str_eq(news_consume(&n), "2 3 r1 r2 r3 r4");
 }
 END_TEST
