@@ -6,10 +6,13 @@
  * sent is whole frames, every message has a form for other doors, each request is
  * answered, and in the end nothing is held (rig_fini()). */
 #include "base/text.h"
+#include "protocol/amqp/message.h"
 #include "protocol/content/amqp_value.h"
 #include "protocol/content/content.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/amqp/rig.h"
+
+#include <string.h>
 
 enum step {
     STEP_FRAME,
@@ -57,6 +60,28 @@ check_frames(const struct bytes *heard)
     }
 }
 
+/* What a topic takes is a message still when it has the topic's annotations. */
+static void
+check_annotated(struct slice message)
+{
+    static const char envelope[] = "\1\0\0\0\0\0\0\0\1kp";
+    struct amqp_sections sections;
+    struct delivery d = {.fields = {.type = BODY_AMQP,
+                                    .body_size = (uint32_t)message.size,
+                                    .envelope_size = sizeof envelope - 1}};
+    if (message.size == 0 || !amqp_sections_read(message, &sections))
+        return;
+    size_t body_size = sections.body.whole.size;
+    d.body = blob_try_new(message.size + d.fields.envelope_size);
+    require(d.body != NULL);
+    memcpy(mempcpy(d.body->data, message.data, message.size), envelope,
+           d.fields.envelope_size);
+    require(amqp_message_convert(&d));
+    require(amqp_sections_read(blob_slice(d.body), &sections));
+    require(sections.annotations.number > 0 && sections.body.whole.size == body_size);
+    blob_put(d.body);
+}
+
 /* Of another door: data are its attributes, and its body takes several small frames. */
 static void
 publish(struct rig *r, bool is_amqp, struct slice data)
@@ -71,6 +96,7 @@ publish(struct rig *r, bool is_amqp, struct slice data)
                                        .attributes = data};
     if (parts.attributes.size > 0)
         fields.attributes_kind = data.data[0] == '{' ? ATTRIBUTES_JSON : ATTRIBUTES_SQS;
+    check_annotated(data);
     rig_publish(r, fields, &parts);
 }
 
