@@ -83,9 +83,12 @@ delivery_of(const struct client *c, const struct message *m)
     d->has_id = true;
     if (c->is_link || (m->deliveries > 1 && counts_deliveries(m)))
         d->deliveries = m->deliveries;
-    if (m->given.origin != 0)
-        d->death = story_death(m);
-    return d;
+    if (m->given.origin == 0)
+        return d;
+    struct dead_delivery *dead = mem_realloc(d, sizeof *dead);
+    dead->delivery.has_death = true;
+    dead->death = story_death(m);
+    return &dead->delivery;
 }
 
 /* A durable message rests on its ASSIGN, one of durability 0 on its id alone. */

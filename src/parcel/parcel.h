@@ -377,14 +377,28 @@ struct delivery {
     struct parcel parcel;
     struct uuid id;
     bool has_id;       /* false: a copy queue's message */
+    bool has_death;    /* it begins a struct dead_delivery */
     struct blob *body; /* a reference; as in struct message */
     struct message_fields fields;
     uint32_t deliveries; /* with this one; 0: the client is not told */
     /* What the account of unsent bytes is charged: the blob's size + 128. The network
      * thread reports the same number as sent when the frame is handed to TLS. */
     uint32_t charge_bytes;
+};
+
+/* Of a dead letter. A struct of its own, because allocating and freeing more than 120
+ * bytes would cost every delivery more. */
+struct dead_delivery {
+    struct delivery delivery;
     struct death death;
 };
+
+static inline const struct death *
+delivery_death(const struct delivery *d)
+{
+    static const struct death none;
+    return d->has_death ? &((const struct dead_delivery *)d)->death : &none;
+}
 
 struct notice {
     struct parcel parcel;

@@ -222,7 +222,7 @@ put_annotations(struct bytes *out,
                 const struct amqp_value *own)
 {
     struct fact facts[FACT_COUNT];
-    size_t count = facts_of(d->body, &d->fields, &d->death, facts);
+    size_t count = facts_of(d->body, &d->fields, delivery_death(d), facts);
     amqp_put_descriptor(out, AMQP_MESSAGE_ANNOTATIONS);
     size_t map = amqp_begin_map(out);
     for (size_t i = 0; i < count; i++)

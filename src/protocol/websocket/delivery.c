@@ -40,7 +40,7 @@ static void
 put_facts(const struct delivery *d, struct bytes *out)
 {
     struct fact facts[FACT_COUNT];
-    size_t count = facts_of(d->body, &d->fields, &d->death, facts);
+    size_t count = facts_of(d->body, &d->fields, delivery_death(d), facts);
     for (size_t i = 0; i < count; i++) {
         const struct fact_info *info = fact_info(facts[i].id);
         bytes_put_text(out, ",\"");

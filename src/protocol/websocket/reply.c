@@ -140,12 +140,13 @@ put_message(const struct reply *reply, struct bytes *out)
     if (view->is_damaged || view->body == NULL) {
         put_damaged(view, out);
     } else {
-        struct delivery d = {.id = view->id,
-                             .has_id = true,
-                             .body = view->body,
-                             .fields = view->fields,
-                             .death = view->death};
-        delivery_format(&d, out);
+        struct dead_delivery d = {{.id = view->id,
+                                   .has_id = true,
+                                   .has_death = true,
+                                   .body = view->body,
+                                   .fields = view->fields},
+                                  view->death};
+        delivery_format(&d.delivery, out);
     }
     put_number_field(out, ",\"len\":", message_frame_size(view));
     put_number_field(out, ",\"delay\":", view->fields.delay_secs);

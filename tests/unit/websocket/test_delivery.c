@@ -70,9 +70,10 @@ START_TEST(a_message_of_a_topic_tells_its_facts)
                    .attributes_size = 9,
                    .envelope_size = 13,
                    .is_replayed = 1},
-        .death = {"moved", 2500, 0},
+        .has_death = true,
     };
-    delivery_format(&d, &out);
+    struct dead_delivery dead = {d, {"moved", 2500, 0}};
+    delivery_format(&dead.delivery, &out);
     ck_assert_str_eq(
         text_of(&out),
         "{\"type\":1,\"body\":\"b\",\"recdat\":1,\"sequence_number\":7,"
