@@ -201,6 +201,8 @@ expiry_delete_unused(struct broker *b, struct part *part)
 {
     const struct queue *q = part->queue;
     uint64_t batch;
+    if (q->topic != NULL || q->subscription != NULL)
+        return false; /* they may have the setting from holdfast.conf */
     if (q->counts.messages > 0 || q->line.count > 0 || !list_is_empty(&part->clients) ||
         !list_is_empty(&part->polls))
         part->used_ms = b->clock.time_ms;

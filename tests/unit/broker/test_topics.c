@@ -222,6 +222,19 @@ START_TEST(without_an_archive_a_full_subscription_refuses_and_a_paused_one_misse
 }
 END_TEST
 
+START_TEST(neither_a_topic_nor_a_subscription_is_deleted_as_unused)
+{
+    news_set(&n, "news", SETTING_DELETE_UNUSED_SECS, 60); /* as by holdfast.conf */
+    news_set(&n, "demo", SETTING_DELETE_UNUSED_SECS, 60);
+    set_paused(true);
+    news_publish_many(&n, 1);
+    world_tick(&n.w, HOUR_MS);
+    ck_assert_int_eq(delete_named("demo"), ST_OK);
+    world_tick(&n.w, HOUR_MS);
+    ck_assert_ptr_nonnull(news_queue(&n, "news"));
+}
+END_TEST
+
 Suite *
 suite_topics(void)
 {
@@ -243,6 +256,7 @@ suite_topics(void)
         tc, the_archive_keeps_to_its_bytes_and_who_is_behind_is_told_what_it_missed);
     tcase_add_test(
         tc, without_an_archive_a_full_subscription_refuses_and_a_paused_one_misses);
+    tcase_add_test(tc, neither_a_topic_nor_a_subscription_is_deleted_as_unused);
     suite_add_tcase(suite, tc);
     return suite;
 }
