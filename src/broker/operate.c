@@ -249,7 +249,8 @@ broker_set_settings(struct broker *b,
         if (set->items[i].id == SETTING_KEY_MODE && q->counts.messages > 0 &&
             set->items[i].value != q->settings[SETTING_KEY_MODE])
             return ST_EXISTS;
-        if (set->items[i].id == SETTING_DEAD_LETTERS_TO && q->subscription != NULL &&
+        if (set->items[i].id == SETTING_DEAD_LETTERS_TO &&
+            (q->subscription != NULL || subscription_of_dlq(b->state, q) != NULL) &&
             set->items[i].value != q->settings[SETTING_DEAD_LETTERS_TO])
             return ST_CONFLICT;
     }

@@ -269,6 +269,17 @@ START_TEST(a_dead_letter_and_its_replayed_copy_become_one_where_they_meet)
 }
 END_TEST
 
+START_TEST(dead_letters_cannot_be_led_back_past_a_pause_or_a_limit)
+{
+    struct call *call = call_new(CALL_QUEUE_SET, 1, slice_from_text("demo.dlq"), 0);
+    call->has_dead_letters_to = true;
+    call->target_size = 4;
+    memcpy(call->target, "demo", call->target_size);
+    ck_assert_uint_eq(ask(&n.w, call)->code, FAILURE_IN_USE);
+    parcel_free(&call->parcel);
+}
+END_TEST
+
 Suite *
 suite_replay(void)
 {
@@ -291,6 +302,7 @@ suite_replay(void)
     tcase_add_test(tc, a_broken_handler_does_not_fill_the_node_with_dead_letters);
     tcase_add_test(tc, R3_a_redrive_of_some_happens_whole_or_not_at_all);
     tcase_add_test(tc, a_dead_letter_and_its_replayed_copy_become_one_where_they_meet);
+    tcase_add_test(tc, dead_letters_cannot_be_led_back_past_a_pause_or_a_limit);
     suite_add_tcase(suite, tc);
     return suite;
 }
