@@ -260,7 +260,9 @@ broker_set_settings(struct broker *b,
     record.settings = *set;
     batch_pin(b);
     *ret_batch = operate_decide(b, &record);
-    pass_on_retention(b, q);
+    for (uint32_t i = 0; i < set->count; i++)
+        if (set->items[i].id == SETTING_DLQ_RETENTION_SECS)
+            pass_on_retention(b, q);
     batch_unpin(b);
     admin_settings_changed(b, part_of(q));
     dispatch(b, part_of(q)); /* a greater key-limit frees messages */

@@ -280,6 +280,17 @@ START_TEST(dead_letters_cannot_be_led_back_past_a_pause_or_a_limit)
 }
 END_TEST
 
+START_TEST(another_setting_leaves_the_retention_of_dead_letters_alone)
+{
+    news_set(&n, "demo.dlq", SETTING_RETENTION_SECS, 0);
+    news_publish_many(&n, 1);
+    fail_on(1);
+    set_setting(&n.w, SETTING_LEASE_SECS, 90);
+    world_tick(&n.w, 15 * 24 * HOUR_MS);
+    ck_assert_uint_eq(dead_letters(), 1);
+}
+END_TEST
+
 Suite *
 suite_replay(void)
 {
@@ -303,6 +314,7 @@ suite_replay(void)
     tcase_add_test(tc, R3_a_redrive_of_some_happens_whole_or_not_at_all);
     tcase_add_test(tc, a_dead_letter_and_its_replayed_copy_become_one_where_they_meet);
     tcase_add_test(tc, dead_letters_cannot_be_led_back_past_a_pause_or_a_limit);
+    tcase_add_test(tc, another_setting_leaves_the_retention_of_dead_letters_alone);
     suite_add_tcase(suite, tc);
     return suite;
 }
