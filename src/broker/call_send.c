@@ -18,7 +18,7 @@ complete(const struct queue *q, struct call_send *send)
         f->delay_secs = (uint32_t)q->settings[SETTING_DELAY_SECS];
     f->attributes_size = send->attributes_size;
     f->attributes_kind = send->attributes_size > 0 ? send->attributes_kind : 0;
-    if (f->durability == 0)
+    if (f->durability == 0 && q->topic == NULL)
         send->dedup_size = 0; /* the next leader would not know it */
 }
 

@@ -235,6 +235,20 @@ START_TEST(neither_a_topic_nor_a_subscription_is_deleted_as_unused)
 }
 END_TEST
 
+START_TEST(a_topic_knows_a_repeated_send_whatever_its_durability)
+{
+    news_set(&n, "news", SETTING_DEFAULT_DURABILITY, 0);
+    for (int i = 0; i < 2; i++) {
+        struct call *call = call_new(CALL_SEND, 1, slice_from_text("news"), 1);
+        fill_send(&call->send[0], "x");
+        call->send[0].dedup[0] = 'd';
+        call->send[0].dedup_size = 1;
+        parcel_free(&ask(&n.w, call)->parcel);
+    }
+    ck_assert_str_eq(news_consume(&n), "1");
+}
+END_TEST
+
 Suite *
 suite_topics(void)
 {
@@ -257,6 +271,7 @@ suite_topics(void)
     tcase_add_test(
         tc, without_an_archive_a_full_subscription_refuses_and_a_paused_one_misses);
     tcase_add_test(tc, neither_a_topic_nor_a_subscription_is_deleted_as_unused);
+    tcase_add_test(tc, a_topic_knows_a_repeated_send_whatever_its_durability);
     suite_add_tcase(suite, tc);
     return suite;
 }
