@@ -297,14 +297,15 @@ move_some(struct broker *b, struct runner *runner, const struct run_spec *spec)
     uint32_t most = spec->most;
     const struct queue_run *run = run_running(runner->part->queue, runner->kind);
     struct step step = {.most = most, .only = spec->only};
-    while (!walk(b, runner, run, &step) && step.moved < most && step.no_room == 0)
-        ; /* bound: the dead letters */
+    bool is_done = false;
+    for (int looked = 0; looked < RUN_SOME_LOOKED && !is_done && step.no_room == 0;
+         looked += LIMIT_SWEEP_MESSAGES)
+        is_done = walk(b, runner, run, &step) || step.moved == most;
     if (step.moved > 0)
         add_step(b, runner, run, &step);
     bytes_fini(&step.moves);
-    bool has_failed = step.no_room != 0 && step.moved < most;
-    end(b, runner, has_failed ? RUN_FAILED : RUN_FINISHED,
-        has_failed ? FAILURE_QUEUE_FULL : 0);
+    unsigned failure = step.no_room != 0 ? FAILURE_QUEUE_FULL : FAILURE_LONG_SEARCH;
+    end(b, runner, is_done ? RUN_FINISHED : RUN_FAILED, is_done ? 0 : failure);
 }
 
 /* Counts the run among those of the subscription's day, or says why it may not start. A move

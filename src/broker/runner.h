@@ -6,6 +6,7 @@
 #include "queue/run.h"
 
 #define RUN_PATIENCE_MS 300000 /* a run that finds no room for so long fails */
+#define RUN_SOME_LOOKED 50000  /* dead letters that a run of one step looks at */
 
 struct broker;
 struct part;

@@ -179,6 +179,8 @@ enum failure_kind {
       "The archive has dropped messages that the replay had not come to.")             \
     X(FAILURE_ARCHIVE_READ, 641, SERVER,                                               \
       "The archive could not be read for five minutes.")                               \
+    X(FAILURE_LONG_SEARCH, 642, CONFLICT,                                              \
+      "Too few of the oldest 50,000 dead letters fit. Redrive all that fit instead.")  \
     /* The audit log and notices */                                                    \
     X(FAILURE_EVENT_QUERY, 650, REQUEST,                                               \
       "Invalid after, count, name, from_ms, to_ms or subscribe.")                      \

@@ -291,6 +291,25 @@ START_TEST(another_setting_leaves_the_retention_of_dead_letters_alone)
 }
 END_TEST
 
+START_TEST(a_redrive_of_some_does_not_search_all_dead_letters_at_once)
+{
+    const struct run_spec some = {
+        .kind = RUN_REDRIVE, .most = 1, .key = slice_from_text("absent")};
+    news_set(&n, "demo.dlq", SETTING_MAX_MESSAGES, 2 * RUN_SOME_LOOKED);
+    while (dead_letters() <= RUN_SOME_LOOKED) {
+        struct call *call =
+            call_new(CALL_SEND, 1, slice_from_text("demo.dlq"), CALL_ENTRIES);
+        for (int i = 0; i < CALL_ENTRIES; i++)
+            fill_send(&call->send[i], "x");
+        broker_handle(n.w.b, &call->parcel);
+        ck_assert_uint_eq(call->results[0].code, 0);
+    }
+    ck_assert_uint_eq(news_start(&n, some), 0);
+    expect(RUN_FAILED, 0, FAILURE_LONG_SEARCH);
+    world_drain(&n.w);
+}
+END_TEST
+
 Suite *
 suite_replay(void)
 {
@@ -315,6 +334,7 @@ suite_replay(void)
     tcase_add_test(tc, a_dead_letter_and_its_replayed_copy_become_one_where_they_meet);
     tcase_add_test(tc, dead_letters_cannot_be_led_back_past_a_pause_or_a_limit);
     tcase_add_test(tc, another_setting_leaves_the_retention_of_dead_letters_alone);
+    tcase_add_test(tc, a_redrive_of_some_does_not_search_all_dead_letters_at_once);
     suite_add_tcase(suite, tc);
     return suite;
 }
