@@ -42,7 +42,7 @@ directory_sync(struct node *n)
 {
     const struct state *s = replica_state(n->replica);
     struct directory_row *old = n->directory;
-    const struct directory_row *end = old + n->directory_count;
+    const struct directory_row *end = old == NULL ? NULL : old + n->directory_count;
     uint64_t known = n->directory_version;
     if (known == s->directory_version)
         return;
