@@ -15,7 +15,8 @@
 #include <unistd.h>
 
 /* Each stretch of a file starts on its way to the disk when it is full, so that a sync
- * finds little to do, and the log's syncs wait behind little. */
+ * finds little to do, and the log's syncs wait behind little. The stretches before it
+ * leave the page cache: they are seldom read, and their pages serve the next writes. */
 #define WRITE_BACK_BYTES (2u << 20)
 
 struct path {
@@ -131,8 +132,12 @@ write_file(void *ctx, struct segment_name name, uint32_t offset, struct slice by
         done += (size_t)n;
     }
     size_t full = (offset + done) / WRITE_BACK_BYTES * WRITE_BACK_BYTES;
-    if (done == bytes.size && full > offset)
+    if (done == bytes.size && full > offset) {
         (void)sync_file_range(fd, 0, (off_t)full, SYNC_FILE_RANGE_WRITE);
+        if (full > WRITE_BACK_BYTES)
+            (void)posix_fadvise(fd, 0, (off_t)(full - WRITE_BACK_BYTES),
+                                POSIX_FADV_DONTNEED);
+    }
     if (done == bytes.size && offset + done >= ARCHIVE_SEGMENT_BYTES)
         (void)free_beyond_end(fd);
     return finish(fd, done == bytes.size, "write", path.text);
@@ -156,8 +161,8 @@ sync_file(void *ctx, struct segment_name name)
     struct path path;
     int fd = open_file(path_of(&path, ctx, &name), O_RDONLY);
     bool is_done = fd >= 0 && fdatasync(fd) == 0;
-    /* Pages that could not be written would go on being read as if they had been. */
-    if (!is_done && fd >= 0)
+    /* Also after a failure: else pages that were not written would be read as good. */
+    if (fd >= 0)
         (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
     return finish(fd, is_done, "sync", path.text);
 }
