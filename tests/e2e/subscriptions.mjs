@@ -7,7 +7,7 @@ import { Client, Cluster, program, until } from "./lib.mjs";
 export const EARLY = new Date(Date.now() - 3600000).toISOString();
 
 /** holdfastctl: its exit code and what it printed. */
-function holdfastctl(args, env = {}) {
+export function holdfastctl(args, env = {}) {
   return new Promise((done) => execFile(program("ctl", "holdfastctl"), args, { env: { ...process.env, ...env } },
     (error, out, err) => done({ code: error?.code ?? 0, out, err })));
 }
