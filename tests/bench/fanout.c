@@ -86,12 +86,12 @@ image_bytes(struct state *s)
     return size;
 }
 
-/* The world has two states. */
+/* The world has two states, and an archive that a node would have on its disk. */
 static double
-heap_bytes(void)
+heap_bytes(const struct world *w)
 {
     struct mallinfo2 info = mallinfo2();
-    return (double)(info.uordblks + info.hblkhd) / 2;
+    return (double)(info.uordblks + info.hblkhd - w->archive.capacity) / 2;
 }
 
 static void
@@ -103,13 +103,13 @@ measure(unsigned subscriptions, struct slice body, double ret[COLUMNS])
     world_lead(&w);
     make_topic(&w, subscriptions);
     ret[IMAGE_BYTES] = -image_bytes(w.other);
-    ret[HEAP_BYTES] = -heap_bytes();
+    ret[HEAP_BYTES] = -heap_bytes(&w);
     ret[LOG_BYTES] = 0;
     clock_t begin = clock();
     for (unsigned i = 0; i < count; i += BATCH)
         ret[LOG_BYTES] += (double)publish_batch(&w, i, body);
     ret[PROCESSOR_US] = (double)(clock() - begin) * 1e6 / CLOCKS_PER_SEC;
-    ret[HEAP_BYTES] += heap_bytes();
+    ret[HEAP_BYTES] += heap_bytes(&w);
     ret[IMAGE_BYTES] += image_bytes(w.other);
     assert(state_queue_by_name(w.other, slice_from_text("s0"))->counts.messages ==
            count);

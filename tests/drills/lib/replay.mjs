@@ -18,8 +18,6 @@ const cluster = await Cluster.up({ set: { "election-ms": 10000 } }); // the past
 const stories = new Stories(cluster, SIZE);
 const say = (text) => console.log(`${process.uptime().toFixed(0).padStart(5)} s  ${text}`);
 const results = [];
-process.on("exit", () => stories.down());
-for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 
 function check(what, found, wanted) {
   results.push(isDeepStrictEqual(found, wanted));

@@ -9,6 +9,9 @@ import { root, sleep } from "../../e2e/lib.mjs";
 const PROGRAM = join(process.env.HOLDFAST_BIN ?? join(root, "build"), "tests/drills/stories");
 const STALL_MS = 180000;
 
+// Also an interrupted run takes its gigabytes with it.
+for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
+
 /** Ends this program as one that is skipped, unless the disk takes three archives of so many messages. */
 export function needRoom(count, size) {
   const { bavail, bsize } = statfsSync(tmpdir());
@@ -24,6 +27,7 @@ export class Stories {
 
   constructor(cluster, size) {
     Object.assign(this, { cluster, size });
+    process.on("exit", this.down);
   }
 
   create(noun, name, ...more) {
@@ -75,8 +79,9 @@ export class Stories {
     return this.cluster.ctl(1, "replay", "start", "--subscription", subscription, "--from", "12h ago", "--no-wait", ...more);
   }
 
-  down() {
+  down = () => {
+    process.off("exit", this.down);
     for (const client of this.#clients) client.stop();
     this.cluster.down();
-  }
+  };
 }
