@@ -445,7 +445,8 @@ check_message(const struct queue *q, const struct message *m)
     const struct tree_node *node = lane == NULL ? NULL : find_member(q->keys, lane, m);
     if ((node != NULL && message_of(node) == m) != is_member(q->keys, m))
         return "a message is not among those of its key, or should not be";
-    if (lane != NULL && !tree_check(&lane->members))
+    if (node != NULL && node == tree_first(&lane->members) &&
+        !tree_check(&lane->members))
         return "the messages of a key are out of order";
     if (lane != NULL && !is_in_place(q, key, lane))
         return "a key does not stand in the line as it should";
