@@ -24,18 +24,20 @@ loopback(uint16_t port)
     return addr;
 }
 
-/* Binding to port 0 picks one that is free. */
-static uint16_t
-free_port(void)
+/* Binding to port 0 picks one that is free. The socket stays, and never listens: else the
+ * kernel could give that port to the next node too, or to a connection. */
+static void
+reserve_port(struct rig_node *n)
 {
     struct sockaddr_in addr = loopback(0);
     socklen_t size = sizeof addr;
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     int error = bind(fd, (struct sockaddr *)&addr, size) ||
-                getsockname(fd, (struct sockaddr *)&addr, &size);
+                getsockname(fd, (struct sockaddr *)&addr, &size) ||
+                setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
     assert(fd >= 0 && error == 0);
-    close(fd);
-    return ntohs(addr.sin_port);
+    n->port_fd = fd;
+    n->port = ntohs(addr.sin_port);
 }
 
 const char *
@@ -65,7 +67,8 @@ rig_init(struct rig *r)
     test_ca_init(&r->ca, "Test CA");
     test_ca_write(&r->ca, rig_path(r, 0, ".ca"));
     for (unsigned id = 1; id <= RIG_NODES; id++) {
-        r->nodes[id] = (struct rig_node){.rig = r, .id = id, .port = free_port()};
+        r->nodes[id] = (struct rig_node){.rig = r, .id = id};
+        reserve_port(&r->nodes[id]);
         test_ca_issue_node(&r->ca, id, rig_path(r, id, ".crt"),
                            rig_path(r, id, ".key"));
     }
@@ -87,6 +90,7 @@ rig_fini(struct rig *r)
     for (unsigned id = 1; id <= RIG_NODES; id++) {
         if (r->nodes[id].cluster != NULL)
             rig_stop(r, id);
+        close(r->nodes[id].port_fd);
     }
     uv_close((uv_handle_t *)&r->deadline, NULL);
     uv_run(&r->loop, UV_RUN_DEFAULT);

@@ -20,6 +20,7 @@ struct rig_node {
     struct rig *rig;
     unsigned id;
     uint16_t port;
+    int port_fd;             /* keeps it */
     struct cluster *cluster; /* NULL: not running */
     bool is_closing;
     uint32_t ups[RIG_NODES + 1]; /* by peer id */
