@@ -3,6 +3,7 @@
 #include "archive/frame.h"
 #include "broker/broker.h"
 #include "raft/rlog.h"
+#include "raft/wire.h"
 #include "replica/inside.h"
 
 #include <stdio.h>
@@ -146,5 +147,7 @@ replica_receive(
         return agreement_hear(&r->agreement, peer, blob_slice(body));
     if (kind == ARCHIVE_FRAME)
         return archiving_receive(r, peer, body);
+    if (kind == RLOG_FRAME_VOTE) /* who gets the vote has heard the time before it */
+        tell_time(r, peer);
     return rlog_receive(r->rlog, peer, kind, body, now_ms);
 }

@@ -5,7 +5,8 @@
  * the leader tells and which goes on here by the monotonic clock. The time of a newer
  * term replaces that of an older one, also when another follower tells it.
  *
- * A frame of kind TIMEKEEPER_FRAME, to each peer once a second and when it connects:
+ * A frame of kind TIMEKEEPER_FRAME, to each peer once a second, when it connects and when
+ * it asks for a vote:
  *
  *   offset size
  *   0      1    version, 1

@@ -168,6 +168,27 @@ START_TEST(a_node_that_was_restarted_knows_the_time_of_a_quiet_cluster)
 }
 END_TEST
 
+/* It is elected before the next second's time frames come (seed 1978). */
+START_TEST(a_restarted_node_with_a_wrong_clock_learns_the_time_from_its_voters)
+{
+    struct three t;
+    three_start(&t);
+    struct one *old = three_leader(&t);
+    struct one *next = &t.nodes[old->id % NODES];
+    three_run(&t, 3000 + 250 * (uint64_t)_i);
+    next->skew_ms = 600000;
+    one_reopen(next);
+    three_drop_frames(&t);
+    three_run(&t, 200);
+    ck_assert_int_eq(replica_transfer(old->replica, next->id, t.now_ms), ST_OK);
+    for (int ms = 0; ms < 5000 && !next->is_serving; ms++)
+        three_run(&t, 1);
+    ck_assert(next->is_serving);
+    ck_assert_uint_le(cluster_time(next), three_wall(&t) + 5);
+    three_end(&t);
+}
+END_TEST
+
 static uint64_t
 messages_at(const struct one *n)
 {
@@ -271,6 +292,8 @@ replica_suite(void)
     tcase_add_loop_test(t, an_outage_of_the_whole_cluster_counts, 0, 2 * NODES);
     tcase_add_test(t, what_the_clocks_were_ahead_before_an_outage_stays);
     tcase_add_test(t, a_node_that_was_restarted_knows_the_time_of_a_quiet_cluster);
+    tcase_add_loop_test(
+        t, a_restarted_node_with_a_wrong_clock_learns_the_time_from_its_voters, 0, 4);
     tcase_add_test(t, what_is_in_memory_goes_to_the_next_leader_when_it_is_handed_over);
     tcase_add_test(t, what_was_passed_on_for_nothing_is_forgotten);
     tcase_add_loop_test(t, what_was_passed_on_is_lost_when_it_comes_from_the_disk, 0,
