@@ -141,9 +141,12 @@ take_out(const struct rlog_status *leader,
     if (member->is_voter && rlog_members_voters(next) == 1)
         return RLOG_CHANGE_IMPOSSIBLE;
     if (change->id == leader->id)
-        return RLOG_CHANGE_LEADS;
+        return change->is_needed ? RLOG_CHANGE_NEEDED : RLOG_CHANGE_LEADS;
     const struct rlog_peer_status *p = find_peer(leader, change->id);
-    if (member->is_voter && p != NULL && p->is_connected)
+    bool is_up = p != NULL && p->is_connected;
+    if (is_up && change->is_needed)
+        return RLOG_CHANGE_NEEDED;
+    if (is_up && member->is_voter)
         member->is_voter = false; /* it is to know that it has no vote */
     else
         drop(next, change->id);
@@ -178,6 +181,7 @@ rlog_change_name(enum rlog_change_state state)
         "the node is not connected",
         "catching up",
         "too few of the voters that would be left are up",
+        "the other nodes do not have all archives yet (archive status)",
         "it leads, and another has to take over first",
         "not possible",
     };

@@ -26,6 +26,7 @@ enum rlog_change_state {
     RLOG_CHANGE_APART,      /* the node is not connected */
     RLOG_CHANGE_CATCHING,   /* it does not have nearly everything yet */
     RLOG_CHANGE_TOO_FEW,    /* too few of the voters that would be are up */
+    RLOG_CHANGE_NEEDED,     /* it is up, and is_needed */
     RLOG_CHANGE_LEADS,      /* it leads: hand over first */
     RLOG_CHANGE_IMPOSSIBLE, /* no place, an address that another has, the last voter */
 };
@@ -34,6 +35,7 @@ struct rlog_change {
     enum rlog_change_wish wish;
     uint64_t id;
     const char *address; /* NULL: that of the member; not for RLOG_WISH_GONE */
+    bool is_needed; /* for RLOG_WISH_GONE: it may have files that the others lack */
 };
 
 /* leader: the status of the one that leads. now: its newest members, of the entry with

@@ -14,6 +14,7 @@
 #include "raft/change.h"
 #include "raft/members.h"
 #include "raft/rlog.h"
+#include "replica/archiving.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -116,9 +117,9 @@ run_members(struct command *command)
 static const char *
 state_word(enum rlog_change_state state)
 {
-    static const char *const words[] = {"done",  "proposed",    "settling",
-                                        "apart", "catching-up", "too-few",
-                                        "leads", "impossible"};
+    static const char *const words[] = {"done",   "proposed",    "settling",
+                                        "apart",  "catching-up", "too-few",
+                                        "needed", "leads",       "impossible"};
     return words[state];
 }
 
@@ -248,10 +249,12 @@ static void
 run_remove(struct command *command)
 {
     struct rlog_change change = {.wish = RLOG_WISH_GONE};
-    if (command_parse_id(command->argv[2], &change.id))
-        take_step(command, &change);
-    else
+    if (!command_parse_id(command->argv[2], &change.id)) {
         command_fail(command, EXIT_USAGE, "usage: cluster remove ID");
+        return;
+    }
+    change.is_needed = archiving_needs(command->node->replica, change.id);
+    take_step(command, &change);
 }
 
 void

@@ -256,6 +256,27 @@ archiving_report(const struct replica *r, uint64_t node)
     return NULL;
 }
 
+static bool
+may_lack(const struct replica *r, uint64_t node)
+{
+    const struct archive_report *report = archiving_report(r, node);
+    return report == NULL || report->missing > 0 || report->suspect > 0;
+}
+
+bool
+archiving_needs(const struct replica *r, uint64_t node)
+{
+    struct rlog_status log;
+    if (!r->archiving.is_active || archive_catalogue_bytes(r->state) == 0)
+        return false;
+    rlog_get_status(r->rlog, &log);
+    for (uint32_t i = 0; i < log.peer_count; i++)
+        if (log.peers[i].id != node && log.peers[i].is_connected &&
+            may_lack(r, log.peers[i].id))
+            return true;
+    return node != r->id && may_lack(r, r->id);
+}
+
 /* The most that a majority of the voters can keep. One that is silent may have any room. */
 static uint64_t
 majority_room(const struct replica *r)

@@ -22,6 +22,9 @@ struct replica;
 const struct archive_status *archiving_status(const struct replica *r);
 /* The same of any node; NULL: it has told nothing lately. */
 const struct archive_report *archiving_report(const struct replica *r, uint64_t node);
+/* Whether that node may have the only copy of something: another member that is up misses
+ * or doubts a segment, or has not told lately. */
+bool archiving_needs(const struct replica *r, uint64_t node);
 uint64_t
 archiving_shed_bytes(const struct replica *r); /* by this node, as the leader */
 /* Asks for the status now. When the look of that number has come, the keeper has written

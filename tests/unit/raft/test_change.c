@@ -142,6 +142,16 @@ START_TEST(who_leads_hands_over_first_and_the_last_voter_stays)
 }
 END_TEST
 
+START_TEST(a_node_that_is_needed_stays_while_it_is_up)
+{
+    struct rlog_change change = {.wish = RLOG_WISH_GONE, .is_needed = true};
+    leader.peers[1].is_connected = false;
+    for (change.id = 1; change.id <= 3; change.id++)
+        ck_assert_int_eq(rlog_change_next(&leader, &now, NOW_INDEX, &change, &next),
+                         change.id < 3 ? RLOG_CHANGE_NEEDED : RLOG_CHANGE_STEP);
+}
+END_TEST
+
 START_TEST(addresses_are_checked_and_can_be_changed)
 {
     const char *taken = now.members[1].address;
@@ -223,6 +233,7 @@ suite_change(void)
     tcase_add_test(steps, nothing_is_done_that_would_leave_no_majority);
     tcase_add_test(steps, no_step_is_taken_before_the_last_one_is_with_all);
     tcase_add_test(steps, who_leads_hands_over_first_and_the_last_voter_stays);
+    tcase_add_test(steps, a_node_that_is_needed_stays_while_it_is_up);
     tcase_add_test(steps, addresses_are_checked_and_can_be_changed);
     tcase_add_test(steps, there_are_so_many_places_and_no_more);
     tcase_add_test(directory, a_directory_to_join_with_is_empty_and_made_once);

@@ -209,6 +209,24 @@ START_TEST(the_leader_drops_what_no_majority_has_room_for)
 }
 END_TEST
 
+/* Seed 1971: the last whole copy was removed with its node. */
+START_TEST(the_others_are_needed_while_one_node_misses_segments)
+{
+    uint64_t total_bytes = workers[_i].files.total_bytes;
+    ck_assert(!archiving_needs(leader->replica, 1));
+    publish(7);
+    workers[_i].files.total_bytes = 6 * BODY_BYTES;
+    three_run(&t, 4000);
+    for (int i = 0; i < NODES; i++)
+        ck_assert_int_eq(archiving_needs(leader->replica, t.nodes[i].id), i != _i);
+    workers[_i].files.total_bytes = total_bytes;
+    three_run(&t, 20000);
+    assert_all_whole();
+    for (int i = 0; i < NODES; i++)
+        ck_assert(!archiving_needs(leader->replica, t.nodes[i].id));
+}
+END_TEST
+
 START_TEST(a_frame_that_is_none_is_refused)
 {
     struct blob *body = blob_copy(slice_from_text("\3 short"));
@@ -232,6 +250,8 @@ archiving_suite(void)
     tcase_add_test(tc,
                    P8_a_leader_takes_no_requests_while_too_much_waits_for_its_keeper);
     tcase_add_test(tc, the_leader_drops_what_no_majority_has_room_for);
+    tcase_add_loop_test(tc, the_others_are_needed_while_one_node_misses_segments, 0,
+                        NODES);
     tcase_add_test(tc, a_frame_that_is_none_is_refused);
     suite_add_tcase(suite, tc);
     return suite;
