@@ -13,6 +13,7 @@
 #include "queue/subscription.h"
 #include "queue/sweep.h"
 #include "queue/topic.h"
+#include "queue/trail.h"
 
 #include <assert.h>
 #include <string.h>
@@ -230,8 +231,6 @@ audit_level(struct broker *b)
 static void
 put_choice(struct draft *d, struct slice key, uint8_t reasons)
 {
-    static const char *const names[DEAD_REASONS] = {NULL, "nack", "moved", "damaged",
-                                                    "attempts"};
     if (key.size > 0 && utf8_is_valid(key))
         json_put_text(&d->w, "key", key);
     if (reasons == 0)
@@ -239,7 +238,7 @@ put_choice(struct draft *d, struct slice key, uint8_t reasons)
     json_array_begin(&d->w, "reasons");
     for (unsigned reason = DEAD_NACK; reason < DEAD_REASONS; reason++)
         if ((reasons & 1u << reason) != 0)
-            json_put_string(&d->w, NULL, names[reason]);
+            json_put_string(&d->w, NULL, trail_reason(trail_of_death(reason)));
     json_array_end(&d->w);
 }
 
@@ -280,8 +279,6 @@ take_starter(const struct state *s, struct draft *d, uint64_t started_ms)
 void
 audit_run(struct broker *b, const struct queue *q, const struct queue_run *run)
 {
-    static const char *const kinds[] = {"redrive", "move", "replay"};
-    static const char *const states[] = {"running", "finished", "cancelled", "failed"};
     bool has_ended = run->state != RUN_RUNNING;
     char id[UUID_TEXT_SIZE + 1] = "";
     struct draft d;
@@ -292,9 +289,9 @@ audit_run(struct broker *b, const struct queue *q, const struct queue_run *run)
     json_put_string(&d.w, "run", id);
     if (has_ended && b->actor.kind == ACTOR_CLUSTER)
         take_starter(b->state, &d, run->started_ms);
-    json_put_string(&d.w, "kind", kinds[run->kind]);
+    json_put_string(&d.w, "kind", run_kind_name(run->kind));
     if (has_ended) {
-        json_put_string(&d.w, "state", states[run->state]);
+        json_put_string(&d.w, "state", run_state_name(run->state));
         json_put_u64(&d.w, "moved", run->moved);
     }
     json_put_u64(&d.w, "total", run->total);

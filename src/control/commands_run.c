@@ -7,25 +7,6 @@
 
 #include <string.h>
 
-static const char *const KINDS[] = {
-    [RUN_REDRIVE] = "redrive",
-    [RUN_MOVE] = "move",
-    [RUN_REPLAY] = "replay",
-    [RUN_DRY_REPLAY] = "dry-replay",
-};
-static const char *const STATES[] = {
-    [RUN_RUNNING] = "running",
-    [RUN_FINISHED] = "finished",
-    [RUN_CANCELLED] = "cancelled",
-    [RUN_FAILED] = "failed",
-};
-
-const char *
-command_run_kind(enum run_kind kind)
-{
-    return KINDS[kind];
-}
-
 /* A replay takes as long as its dry run took to read the archive, or as its rate says.
  * What its consumers add is not known. */
 static uint64_t
@@ -74,8 +55,8 @@ command_put_run(struct command *command,
     json_object_begin(w, key);
     json_put_string(w, "run", id);
     json_put_string(w, "queue", q->name);
-    json_put_string(w, "kind", KINDS[run->kind]);
-    json_put_string(w, "state", STATES[run->state]);
+    json_put_string(w, "kind", run_kind_name(run->kind));
+    json_put_string(w, "state", run_state_name(run->state));
     json_put_u64(w, "moved", run->moved);
     json_put_u64(w, "total", run->total);
     json_put_u64(w, "started_ms", run->started_ms);
@@ -90,7 +71,7 @@ command_put_run(struct command *command,
     if (run->state == RUN_FAILED)
         json_put_string(w, "failure", failure_text(run->failure));
     bytes_printf(text, "%srun %s %s: %llu", text->size > 0 ? "\n" : "", id,
-                 STATES[run->state], (unsigned long long)run->moved);
+                 run_state_name(run->state), (unsigned long long)run->moved);
     if (run_is_replay(run->kind))
         put_replay(text, w, q, run);
     else
@@ -129,16 +110,17 @@ command_answer_start(struct command *command,
     else if (code == FAILURE_RUNS)
         command_refuse(command, code,
                        "a %s of queue %s is running already: see 'run list'",
-                       KINDS[spec->kind], q->name);
+                       run_kind_name(spec->kind), q->name);
     else if (code == FAILURE_NO_TARGET)
         command_refuse(command, code, "--to: there is no other queue '%.*s'",
                        (int)spec->target.size, (const char *)spec->target.data);
     else if (code == FAILURE_DAY_LIMIT)
-        command_refuse(command, code,
-                       "%s has had all the runs that max-%ss-per-day allows: the next "
-                       "day begins at 00:00 UTC",
-                       q->name,
-                       KINDS[spec->kind == RUN_REPLAY ? RUN_REPLAY : RUN_REDRIVE]);
+        command_refuse(
+            command, code,
+            "%s has had all the runs that max-%ss-per-day allows: the next "
+            "day begins at 00:00 UTC",
+            q->name,
+            run_kind_name(spec->kind == RUN_REPLAY ? RUN_REPLAY : RUN_REDRIVE));
     else
         command_fail_code(command, code);
 }
@@ -192,7 +174,7 @@ run_run_cancel(struct command *command)
         answer(command, q, run_by_id(q, &id));
     else
         command_fail(command, EXIT_REFUSED, "the run has ended already: %s",
-                     STATES[run_by_id(q, &id)->state]);
+                     run_state_name(run_by_id(q, &id)->state));
 }
 
 /* An answer has LIMIT_CONTROL_LINE_BYTES: where it grows long, only those that run. */

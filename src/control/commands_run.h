@@ -5,7 +5,6 @@
 #include "broker/runner.h"
 #include "control/commands_args.h"
 
-const char *command_run_kind(enum run_kind kind);
 /* An object under that key (NULL in an array), and a line of text. */
 void command_put_run(struct command *command,
                      struct json_writer *w,

@@ -100,7 +100,7 @@ show_latest(struct command *command,
     for (uint32_t age = 0; (run = run_by_age(q, age)) != NULL; age++) {
         if (run->kind != kind)
             continue;
-        command_put_run(command, w, command_run_kind(kind), q, run);
+        command_put_run(command, w, run_kind_name(kind), q, run);
         return;
     }
 }

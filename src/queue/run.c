@@ -65,6 +65,30 @@ run_takes(const struct queue_run *run, const struct message *m)
            sweep_fits(&rule, m);
 }
 
+const char *
+run_kind_name(enum run_kind kind)
+{
+    static const char *const names[] = {
+        [RUN_REDRIVE] = "redrive",
+        [RUN_MOVE] = "move",
+        [RUN_REPLAY] = "replay",
+        [RUN_DRY_REPLAY] = "dry-replay",
+    };
+    return names[kind];
+}
+
+const char *
+run_state_name(enum run_state state)
+{
+    static const char *const names[] = {
+        [RUN_RUNNING] = "running",
+        [RUN_FINISHED] = "finished",
+        [RUN_CANCELLED] = "cancelled",
+        [RUN_FAILED] = "failed",
+    };
+    return names[state];
+}
+
 struct queue *
 run_destination(const struct state *s,
                 const struct queue_run *run,

@@ -47,6 +47,9 @@ bool run_takes(const struct queue_run *run, const struct message *m);
 struct queue *run_destination(const struct state *s,
                               const struct queue_run *run,
                               const struct message *m);
+/* As answers and the audit log say them. Static. */
+const char *run_kind_name(enum run_kind kind);
+const char *run_state_name(enum run_state state);
 
 /* --- Verbs --- */
 

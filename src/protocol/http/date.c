@@ -2,6 +2,8 @@
  * day is the last one of its year. */
 #include "protocol/http/date.h"
 
+#include "base/calendar.h"
+
 #include <string.h>
 
 #define DAY_SECS     86400
@@ -45,11 +47,7 @@ date_of(uint64_t secs)
 static uint64_t
 secs_of(const struct date *d)
 {
-    uint64_t year = d->month <= 2 ? d->year - 1 : d->year;
-    uint64_t month = d->month <= 2 ? d->month + 9 : d->month - 3;
-    uint64_t of_era = year % 400;
-    uint64_t days = year / 400 * ERA_DAYS + of_era * 365 + of_era / 4 - of_era / 100 +
-                    (153 * month + 2) / 5 + d->day - 1 - DAYS_TO_1970;
+    uint64_t days = calendar_day(d->year, d->month, d->day);
     return days * DAY_SECS + d->hour * 3600 + d->minute * 60 + d->second;
 }
 

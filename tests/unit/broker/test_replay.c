@@ -310,6 +310,18 @@ START_TEST(a_redrive_of_some_does_not_search_all_dead_letters_at_once)
 }
 END_TEST
 
+START_TEST(a_replay_rests_while_the_broker_is_quiet)
+{
+    archive(2);
+    broker_set_quiet(n.w.b, true);
+    ck_assert_uint_eq(news_start(&n, REPLAY), 0);
+    news_pass(&n, 50);
+    expect(RUN_RUNNING, 0, 0);
+    broker_set_quiet(n.w.b, false);
+    ck_assert_str_eq(news_consume(&n), "r1 r2");
+}
+END_TEST
+
 Suite *
 suite_replay(void)
 {
@@ -335,6 +347,7 @@ suite_replay(void)
     tcase_add_test(tc, dead_letters_cannot_be_led_back_past_a_pause_or_a_limit);
     tcase_add_test(tc, another_setting_leaves_the_retention_of_dead_letters_alone);
     tcase_add_test(tc, a_redrive_of_some_does_not_search_all_dead_letters_at_once);
+    tcase_add_test(tc, a_replay_rests_while_the_broker_is_quiet);
     suite_add_tcase(suite, tc);
     return suite;
 }

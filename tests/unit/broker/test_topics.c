@@ -249,6 +249,24 @@ START_TEST(a_topic_knows_a_repeated_send_whatever_its_durability)
 }
 END_TEST
 
+START_TEST(subscriptions_have_a_limit_and_their_copies_fill_a_turn)
+{
+    char name[16];
+    for (int i = 1; i <= LIMIT_SUBSCRIPTIONS; i++) {
+        (void)snprintf(name, sizeof name, "s%d", i);
+        ck_assert_uint_eq(news_subscribe(&n, name, ALL, 0),
+                          i < LIMIT_SUBSCRIPTIONS ? 0 : FAILURE_SUBSCRIPTIONS);
+    }
+    ck_assert_ptr_null(news_queue(&n, name));
+    world_commit(&n.w);
+    for (int i = 0; i < 10; i++)
+        ck_assert_uint_eq(news_publish(&n, "", "", 1), 0);
+    ck_assert_uint_ge(broker_open_bytes(n.w.b), LIMIT_ENTRY_BYTES);
+    world_commit(&n.w);
+    ck_assert_uint_lt(broker_open_bytes(n.w.b), LIMIT_ENTRY_BYTES);
+}
+END_TEST
+
 Suite *
 suite_topics(void)
 {
@@ -272,6 +290,7 @@ suite_topics(void)
         tc, without_an_archive_a_full_subscription_refuses_and_a_paused_one_misses);
     tcase_add_test(tc, neither_a_topic_nor_a_subscription_is_deleted_as_unused);
     tcase_add_test(tc, a_topic_knows_a_repeated_send_whatever_its_durability);
+    tcase_add_test(tc, subscriptions_have_a_limit_and_their_copies_fill_a_turn);
     suite_add_tcase(suite, tc);
     return suite;
 }
