@@ -113,6 +113,14 @@
 #define LIMIT_SNAPSHOT_RATE      (64u << 20)
 #define LIMIT_CONTROL_LINE_BYTES (1u << 20)
 #define LIMIT_CONTROL_CLIENTS    64
+#define LIMIT_STREAM_STUCK_MS    30000 /* a backup's reader, or a watcher, takes nothing */
+
+/* The admin port of one node, for one access key; all keys together get LIMIT_ADMIN_SHARES
+ * times as much. */
+#define LIMIT_ADMIN_REQUESTS 256 /* that are not answered yet; more are refused */
+#define LIMIT_ADMIN_RUNNING  4   /* of those; the others wait */
+#define LIMIT_ADMIN_WATCHES  32
+#define LIMIT_ADMIN_SHARES   4
 
 /* Ops HTTP. */
 #define LIMIT_OPS_CONNECTIONS 64

@@ -162,3 +162,33 @@ command_write(const struct command *command, struct bytes *out)
                       slice_of(command->actor.name, command->actor.name_size));
     json_object_end(&w);
 }
+
+void
+command_write_progress(struct slice json, struct bytes *out)
+{
+    bytes_put_text(out, "{\"progress\":");
+    bytes_put_slice(out, json);
+    bytes_put_text(out, "}\n");
+}
+
+struct slice
+command_json(const struct command *command)
+{
+    return command->json.size == 0 ? slice_from_text("{}")
+                                   : slice_of(command->json.data, command->json.size);
+}
+
+void
+command_write_answer(const struct command *command, struct bytes *out)
+{
+    struct json_writer w;
+    json_write_begin(&w, out);
+    json_object_begin(&w, NULL);
+    json_put_u64(&w, "exit", command->exit);
+    json_put_raw(&w, "json", command_json(command));
+    json_put_text(&w, "text", slice_of(command->text.data, command->text.size));
+    if (command->stream != NULL)
+        json_put_u64(&w, "stream", control_stream_bytes(command->stream));
+    json_object_end(&w);
+    bytes_put_u8(out, '\n');
+}

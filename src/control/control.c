@@ -1,7 +1,6 @@
 /* Control: one libuv pipe per client, one command at a time on each. */
 #include "control/control.h"
 
-#include "base/json.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "control/archive_task.h"
@@ -34,6 +33,9 @@ struct client {
     struct bytes next;             /* waits until reply is written */
     struct control_stream *stream; /* follows the reply, or is on its way */
     uv_write_t write;
+    uint64_t sent_bytes;
+    uint64_t moved_ms; /* when the socket last took some of the stream; 0: just now */
+    size_t waiting_bytes; /* what it had not taken then */
     char buffer[4096];
     bool is_busy;    /* a command runs: it still points here */
     bool is_writing; /* reply and write are libuv's until written_cb() */
@@ -113,7 +115,6 @@ static void written_cb(uv_write_t *write, int status);
 static void
 client_write(struct client *client, struct bytes *line)
 {
-    bytes_put_u8(line, '\n');
     if (client->is_writing) {
         client->next.is_secret = true;
         bytes_put(&client->next, line->data, line->size);
@@ -131,19 +132,18 @@ client_write(struct client *client, struct bytes *line)
         client_close(client);
 }
 
-/* The stream has ended: a last line says that it was whole, or the end comes now. */
 static void
-streamed_cb(void *ctx, enum status st)
+piece_cb(void *ctx, enum status st, struct bytes *piece)
 {
     struct client *client = ctx;
-    struct bytes line = {0};
-    client->stream = NULL;
-    if (st != ST_OK) {
-        client_close(client);
-        return;
+    if (st != ST_AGAIN) {
+        control_stream_free(client->stream);
+        client->stream = NULL;
     }
-    bytes_put_text(&line, "{\"exit\":0,\"json\":{\"whole\":true},\"text\":\"\"}");
-    client_write(client, &line);
+    if (piece->size > 0)
+        client_write(client, piece);
+    else
+        client_close(client);
 }
 
 static void
@@ -151,17 +151,17 @@ written_cb(uv_write_t *write, int status)
 {
     struct client *client = write->data;
     client->is_writing = false;
+    client->sent_bytes += client->reply.size;
+    client->moved_ms = 0;
     bytes_fini(&client->reply);
     if (status != 0) {
         client_close(client);
     } else if (client->next.size > 0) {
         struct bytes next = client->next;
         client->next = (struct bytes){0};
-        next.size--; /* its end is put again */
         client_write(client, &next);
     } else if (client->stream != NULL && !client->is_busy) {
-        control_stream_start(client->stream, (uv_stream_t *)&client->pipe, streamed_cb,
-                             client);
+        control_stream_next(client->stream, piece_cb, client);
     } else {
         try_next(client);
     }
@@ -173,13 +173,9 @@ client_progress_cb(void *ctx, struct slice json)
 {
     struct client *client = ctx;
     struct bytes line = {0};
-    struct json_writer w;
     if (client->is_closing || client->is_writing)
         return !client->is_closing; /* a client that does not read needs none */
-    json_write_begin(&w, &line);
-    json_object_begin(&w, NULL);
-    json_put_raw(&w, "progress", json);
-    json_object_end(&w);
+    command_write_progress(json, &line);
     client_write(client, &line);
     return true;
 }
@@ -189,23 +185,12 @@ client_done_cb(void *ctx, struct command *command)
 {
     struct client *client = ctx;
     struct bytes line = {.is_secret = true}; /* new logins are shown this once */
-    struct json_writer w;
     client->is_busy = false;
     if (client->is_closing) {
         client_free_when_done(client);
         return;
     }
-    json_write_begin(&w, &line);
-    json_object_begin(&w, NULL);
-    json_put_u64(&w, "exit", command->exit);
-    json_put_raw(&w, "json",
-                 command->json.size == 0
-                     ? slice_from_text("{}")
-                     : slice_of(command->json.data, command->json.size));
-    json_put_text(&w, "text", slice_of(command->text.data, command->text.size));
-    if (command->stream != NULL)
-        json_put_u64(&w, "stream", control_stream_bytes(command->stream));
-    json_object_end(&w);
+    command_write_answer(command, &line);
     client->stream = command->stream;
     command->stream = NULL;
     client_write(client, &line);
@@ -374,12 +359,29 @@ control_close(struct control *c)
     uv_close((uv_handle_t *)&c->listener, listener_closed_cb);
 }
 
+static bool
+is_stuck(struct client *client, uint64_t now_ms)
+{
+    size_t waiting = uv_stream_get_write_queue_size((uv_stream_t *)&client->pipe);
+    if (!client->is_writing || waiting != client->waiting_bytes ||
+        client->moved_ms == 0) {
+        client->moved_ms = now_ms;
+        client->waiting_bytes = waiting;
+    }
+    if (now_ms - client->moved_ms < LIMIT_STREAM_STUCK_MS)
+        return false;
+    log_limited(LOG_WARN, "control.stream_stuck", "sent_bytes=%llu consequence=%s",
+                (unsigned long long)client->sent_bytes,
+                log_quote("closing the connection"));
+    return true;
+}
+
 void
 control_turn(struct control *c, uint64_t now_ms)
 {
     LIST_FOREACH_SAFE (node, &c->clients) {
         struct client *client = CONTAINER_OF(node, struct client, link);
-        if (client->stream != NULL && control_stream_is_stuck(client->stream, now_ms))
+        if (client->stream != NULL && is_stuck(client, now_ms))
             client_close(client);
     }
     backup_turn(c->node, now_ms);

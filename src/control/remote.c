@@ -165,9 +165,7 @@ done_cb(void *ctx, struct command *command)
     struct parcel *parcel = &r->parcel;
     r->reply.code = (uint16_t)remote_code(command);
     r->reply.shape = REPLY_RESULT;
-    if (command->json.size == 0)
-        bytes_put_text(&command->json, "{}");
-    remote->result = blob_copy(slice_of(command->json.data, command->json.size));
+    remote->result = blob_copy(command_json(command));
     if (r->reply.code != 0 || command->wants_text)
         remote->text = blob_copy(slice_of(command->text.data, command->text.size));
     if (r->reply.code == FAILURE_UNKNOWN) {

@@ -1,28 +1,23 @@
-/* Control stream: a piece is made on a thread of the pool while the core goes on; the
- * stream ends when its reader takes nothing for a while. */
+/* Control stream: a piece is made on a thread of the pool while the core goes on. */
 #include "control/stream.h"
 
-#include "base/log.h"
 #include "base/mem.h"
 
 #include <assert.h>
+
+#define LAST_LINE "{\"exit\":0,\"json\":{\"whole\":true},\"text\":\"\"}\n"
 
 struct control_stream {
     uv_loop_t *loop;
     struct control_stream_source source;
     uv_work_t work;
-    uv_write_t write;
-    uv_stream_t *pipe; /* NULL: not started */
-    void (*done_cb)(void *ctx, enum status st);
+    control_piece_cb *piece_cb;
     void *ctx;
     struct bytes piece;
     enum status filled; /* by the pool's thread */
-    uint64_t sent_bytes;
-    uint64_t moved_ms;      /* when something was taken last; 0: not yet looked */
-    uint64_t waiting_bytes; /* what the socket had not taken then */
+    uint64_t made_bytes;
     bool is_working;
-    bool is_writing;
-    bool is_freed; /* as soon as neither */
+    bool is_freed; /* as soon as it is not working */
 };
 
 struct control_stream *
@@ -40,7 +35,7 @@ control_stream_free(struct control_stream *s)
     if (s == NULL)
         return;
     s->is_freed = true;
-    if (s->is_working || s->is_writing)
+    if (s->is_working)
         return;
     s->source.free_cb(s->source.ctx);
     bytes_fini(&s->piece);
@@ -54,49 +49,9 @@ control_stream_bytes(const struct control_stream *s)
 }
 
 static void
-end(struct control_stream *s, enum status st)
-{
-    void (*done_cb)(void *ctx, enum status status) = s->done_cb;
-    void *ctx = s->ctx;
-    if (st == ST_OK && s->sent_bytes != s->source.total_bytes)
-        st = ST_CORRUPT;
-    control_stream_free(s);
-    done_cb(ctx, st);
-}
-
-static void fill(struct control_stream *s);
-
-static void
-written_cb(uv_write_t *write, int status)
-{
-    struct control_stream *s = write->data;
-    s->is_writing = false;
-    s->sent_bytes += s->piece.size;
-    if (s->is_freed)
-        control_stream_free(s);
-    else if (status != 0)
-        end(s, ST_CLOSED);
-    else
-        fill(s);
-}
-
-static void
-write_piece(struct control_stream *s)
-{
-    uv_buf_t buf = uv_buf_init((char *)s->piece.data, (unsigned)s->piece.size);
-    s->write.data = s;
-    s->is_writing = true;
-    if (uv_write(&s->write, s->pipe, &buf, 1, written_cb) != 0) {
-        s->is_writing = false;
-        end(s, ST_CLOSED);
-    }
-}
-
-static void
 work_cb(uv_work_t *work)
 {
     struct control_stream *s = work->data;
-    bytes_clear(&s->piece);
     s->filled = s->source.fill_cb(s->source.ctx, &s->piece);
 }
 
@@ -105,51 +60,32 @@ worked_cb(uv_work_t *work, int cancelled)
 {
     struct control_stream *s = work->data;
     s->is_working = false;
-    if (s->is_freed)
+    if (s->is_freed) {
         control_stream_free(s);
-    else if (cancelled != 0 || s->filled != ST_OK)
-        end(s, cancelled != 0 ? ST_CLOSED : s->filled);
-    else if (s->piece.size == 0)
-        end(s, ST_OK);
-    else
-        write_piece(s);
-}
-
-static void
-fill(struct control_stream *s)
-{
-    s->work.data = s;
-    s->is_working = true;
-    if (uv_queue_work(s->loop, &s->work, work_cb, worked_cb) != 0) {
-        s->is_working = false;
-        end(s, ST_NOMEM);
+        return;
     }
+    struct bytes piece = s->piece;
+    enum status st = ST_AGAIN;
+    s->piece = (struct bytes){0};
+    s->made_bytes += piece.size;
+    if (cancelled != 0 || s->filled != ST_OK ||
+        (piece.size == 0 && s->made_bytes != s->source.total_bytes)) {
+        st = ST_IO;
+        bytes_fini(&piece);
+    } else if (piece.size == 0) {
+        st = ST_OK;
+        bytes_put_text(&piece, LAST_LINE);
+    }
+    s->piece_cb(s->ctx, st, &piece);
 }
 
 void
-control_stream_start(struct control_stream *s,
-                     uv_stream_t *pipe,
-                     void (*done_cb)(void *ctx, enum status st),
-                     void *ctx)
+control_stream_next(struct control_stream *s, control_piece_cb *piece_cb, void *ctx)
 {
-    assert(s->pipe == NULL && !s->is_freed);
-    s->pipe = pipe;
-    s->done_cb = done_cb;
+    assert(!s->is_working && !s->is_freed);
+    s->piece_cb = piece_cb;
     s->ctx = ctx;
-    fill(s);
-}
-
-bool
-control_stream_is_stuck(struct control_stream *s, uint64_t now_ms)
-{
-    size_t waiting = s->pipe == NULL ? 0 : uv_stream_get_write_queue_size(s->pipe);
-    if (!s->is_writing || waiting != s->waiting_bytes || s->moved_ms == 0) {
-        s->moved_ms = now_ms;
-        s->waiting_bytes = waiting;
-    }
-    if (now_ms - s->moved_ms < CONTROL_STREAM_STUCK_MS)
-        return false;
-    log_limited(LOG_WARN, "control.stream_stuck", "sent_bytes=%llu consequence=%s",
-                (unsigned long long)s->sent_bytes, log_quote("closing the connection"));
-    return true;
+    s->work.data = s;
+    s->is_working = true;
+    (void)uv_queue_work(s->loop, &s->work, work_cb, worked_cb);
 }
