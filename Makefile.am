@@ -35,7 +35,7 @@ CLUSTER_LIBS = cluster/libcluster.a $(RLOG_LIBS) $(LIBUV_LIBS)
 ARCHIVE_LIBS = src/archive/disk/libdisk.a src/archive/libarchive.a $(QUEUE_LIBS)
 REPLICA_LIBS = src/replica/libreplica.a src/archive/libarchive.a raft/librlog.a $(RAFT_LIBS) $(BROKER_LIBS)
 NET_LIBS = src/net/libnet.a $(PROTOCOL_LIBS) $(LIBEVENT_LIBS)
-SERVER_LIBS = src/server/libserver.a src/control/libcontrol.a src/node/libnode.a src/auth/libauth.a \
+SERVER_LIBS = src/server/libserver.a src/admin/libadmin.a src/control/libcontrol.a src/node/libnode.a src/auth/libauth.a \
 	src/net/libnet.a src/replica/libreplica.a src/archive/disk/libdisk.a src/archive/libarchive.a cluster/libcluster.a \
 	raft/offline/liboffline.a raft/disk/libdisk.a raft/librlog.a $(RAFT_LIBS) \
 	src/protocol/websocket/libwebsocket.a src/protocol/sqs/libsqs.a src/protocol/smq/libsmq.a \
@@ -68,6 +68,8 @@ include $(srcdir)/src/net/files.mk
 include $(srcdir)/src/auth/files.mk
 include $(srcdir)/src/node/files.mk
 include $(srcdir)/src/control/files.mk
+include $(srcdir)/src/console/files.mk
+include $(srcdir)/src/admin/files.mk
 include $(srcdir)/src/server/files.mk
 include $(srcdir)/src/ctl/client/files.mk
 include $(srcdir)/src/ctl/cli/files.mk

@@ -375,6 +375,7 @@ handle_request(struct broker *b, struct client *c, struct request *r)
         return;
     case PARCEL_LOGIN:
     case PARCEL_REFUSED:
+    case PARCEL_INQUIRY:
     case PARCEL_CALL:
     case PARCEL_CLOSED:
     case PARCEL_PROGRESS:

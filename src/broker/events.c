@@ -55,6 +55,8 @@ put_event(struct json_writer *w, const struct kept_event *e, enum sight sight)
     static const char *const vias[VIA_COUNT] = {"",    "control", "wss",
                                                 "sqs", "smq",     "amqp"};
     const struct record_event *f = &e->fields;
+    /* The admin port is the control socket for keys; so older nodes can read its events. */
+    bool is_https = f->via == VIA_CONTROL && f->actor_kind == ACTOR_KEY;
     json_object_begin(w, NULL);
     json_put_u64(w, "number", e->number);
     json_put_u64(w, "at_ms", f->at_ms);
@@ -64,7 +66,7 @@ put_event(struct json_writer *w, const struct kept_event *e, enum sight sight)
     if (sight == SEES_ALL) {
         json_put_string(w, "by", kinds[f->actor_kind]);
         put_unless_empty(w, "who", f->actor);
-        put_unless_empty(w, "via", slice_from_text(vias[f->via]));
+        put_unless_empty(w, "via", slice_from_text(is_https ? "https" : vias[f->via]));
         if (events_dropped_before(e) > 0)
             json_put_u64(w, "dropped_before", events_dropped_before(e));
     }

@@ -8,16 +8,6 @@
 
 #include <string.h>
 
-/* Its time does not say where they differ. */
-static bool
-is_same_secret(struct slice a, struct slice b)
-{
-    volatile uint8_t difference = a.size != b.size || a.size == 0;
-    for (size_t i = 0; i < a.size && i < b.size; i++)
-        difference |= a.data[i] ^ b.data[i];
-    return difference == 0;
-}
-
 /* NULL: there is no key of that id and secret. */
 static const struct record_access *
 find_key(const struct broker *b, const struct login_fields *login)
@@ -28,9 +18,9 @@ find_key(const struct broker *b, const struct login_fields *login)
     if (kept == NULL)
         return NULL;
     const struct record_access *key = &kept->fields;
-    bool is_good =
-        is_same_secret(key->secrets[0], secret) ||
-        (key->until_ms > b->clock.time_ms && is_same_secret(key->secrets[1], secret));
+    bool is_good = access_is_same_secret(key->secrets[0], secret) ||
+                   (key->until_ms > b->clock.time_ms &&
+                    access_is_same_secret(key->secrets[1], secret));
     return is_good ? key : NULL;
 }
 
@@ -76,9 +66,8 @@ rights_actor(const struct client *c, struct actor *ret_actor)
                   slice_of(own->username, own->username_size));
 }
 
-/* One of them is enough. */
-static uint8_t
-needed_for(enum admin_command command)
+uint8_t
+rights_needed_for(enum admin_command command)
 {
     switch (command) {
     case ADMIN_GETLIVESTATS:
@@ -94,7 +83,7 @@ needed_for(enum admin_command command)
     case ADMIN_GETDLQMSGS:
     case ADMIN_GETDLQMSG:
     case ADMIN_HISTORY:
-        return ACCESS_INSPECT | ACCESS_MANAGE;
+        return ACCESS_TO_READ;
     case ADMIN_ADDMSG:
         return ACCESS_PUBLISH;
     case ADMIN_SETCFG:
@@ -118,7 +107,7 @@ rights_allow(const struct broker *b, const struct client *c, enum admin_command 
     if (c->key_login == NULL)
         return true;
     rights_of(b, c, &key);
-    return access_judge(&key, slice_from_text(q->name), needed_for(command),
+    return access_judge(&key, slice_from_text(q->name), rights_needed_for(command),
                         &verdict) &&
            !access_denies(b->state, q, &verdict);
 }

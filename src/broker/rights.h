@@ -21,6 +21,8 @@ void
 rights_of(const struct broker *b, const struct client *c, struct access_key *ret_key);
 /* Who it is, for the audit log. */
 void rights_actor(const struct client *c, struct actor *ret_actor);
+/* One of them is enough. */
+uint8_t rights_needed_for(enum admin_command command);
 /* Whether it may give this command to its own queue. */
 bool rights_allow(const struct broker *b,
                   const struct client *c,

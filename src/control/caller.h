@@ -1,6 +1,6 @@
-/* Caller: the rights of whoever gives a command. holdfast-topics(7) has the table.
+/* Caller: the rights of whoever gives a command. holdfast-admin(7) and holdfast-topics(7) have the tables.
  *
- * A caller is an access key without its secrets, whichever way the command came. Rights
+ * A caller is an access key, whichever way the command came. Rights
  * are on names, so they are asked for before a name is looked up: a refusal does not
  * tell a stranger whether the name is in use. For src/control/commands*.c alone. */
 #ifndef HF_CONTROL_CALLER_H
@@ -9,6 +9,9 @@
 #include "control/control.h"
 #include "parcel/access.h"
 
+/* Before a command runs: is its login good, and may its caller give such a command at all?
+ * False: the command has failed and is gone. */
+bool caller_admit(struct command *command, bool is_by_right) MUST_USE;
 /* Whether the caller has one of these rights on the name. */
 bool caller_has(const struct command *command, uint8_t rights, const char *name);
 /* Whether it may see q: a subscription is seen from its topic too. */

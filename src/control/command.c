@@ -25,6 +25,15 @@ command_new(struct node *n,
     return command;
 }
 
+void
+command_set_login(struct command *command, const struct access_login *login)
+{
+    command->login = mem_calloc(1, sizeof *command->login);
+    command->login->given = *login;
+    command->caller = &command->login->key;
+    actor_set(&command->actor, ACTOR_KEY, VIA_CONTROL, slice_from_text(login->id));
+}
+
 static void
 command_free(struct command *command)
 {
@@ -34,6 +43,7 @@ command_free(struct command *command)
     bytes_fini(&command->text);
     control_stream_free(command->stream);
     mem_free(command->job);
+    mem_free_secret(command->login);
     mem_free(command);
 }
 
@@ -47,17 +57,9 @@ command_done(struct command *command)
 }
 
 static void
-fail(struct command *command, enum control_exit exit, const char *format, va_list args)
-    PRINTF_LIKE(3, 0);
-
-static void
-fail(struct command *command, enum control_exit exit, const char *format, va_list args)
+set_failure(struct command *command, enum control_exit exit, const char *text)
 {
-    char text[512];
     struct json_writer w;
-    (void)vsnprintf(text, sizeof text, format, args);
-    for (size_t size = strlen(text); !utf8_is_valid(slice_of(text, size));)
-        text[--size] = '\0'; /* it was cut inside a character */
     command->exit = exit;
     bytes_clear(&command->json);
     bytes_clear(&command->text);
@@ -69,6 +71,20 @@ fail(struct command *command, enum control_exit exit, const char *format, va_lis
         json_put_u64(&w, "code", command->code);
     json_object_end(&w);
     bytes_put_text(&command->text, text);
+}
+
+static void
+fail(struct command *command, enum control_exit exit, const char *format, va_list args)
+    PRINTF_LIKE(3, 0);
+
+static void
+fail(struct command *command, enum control_exit exit, const char *format, va_list args)
+{
+    char text[512];
+    (void)vsnprintf(text, sizeof text, format, args);
+    for (size_t size = strlen(text); !utf8_is_valid(slice_of(text, size));)
+        text[--size] = '\0'; /* it was cut inside a character */
+    set_failure(command, exit, text);
     command_done(command);
 }
 
@@ -84,7 +100,7 @@ command_fail(struct command *command, enum control_exit exit, const char *format
 static enum control_exit
 exit_of_failure(unsigned code)
 {
-    if (code == FAILURE_DENIED)
+    if (code == FAILURE_DENIED || code == FAILURE_LOGIN)
         return EXIT_DENIED;
     if (code == FAILURE_NAME_TAKEN)
         return EXIT_EXISTS;
@@ -101,6 +117,34 @@ command_refuse(struct command *command, unsigned code, const char *format, ...)
     va_start(args, format);
     fail(command, exit_of_failure(code), format, args);
     va_end(args);
+}
+
+void
+command_find_failure(struct command *command)
+{
+    struct json_object o;
+    int64_t code = 0;
+    if (command->exit == EXIT_DONE && strcmp(command->argv[1], "ask") != 0)
+        return;
+    json_object_init(&o);
+    (void)json_parse(&o, command_json(command));
+    const struct json_member *m = json_find(&o, "code");
+    if (m != NULL && json_plain_integer(m->value, &code) == ST_OK)
+        command->code = (uint16_t)code;
+    m = json_find(&o, "reason");
+    if (command->exit == EXIT_DONE && code != 0 && m != NULL &&
+        failure_kind(command->code) != FAILURE_KIND_DONE) {
+        struct bytes text = {0};
+        json_unescape_loosely(m->value, &text);
+        bytes_put_u8(&text, 0);
+        set_failure(command,
+                    failure_kind(command->code) == FAILURE_KIND_REQUEST
+                        ? EXIT_USAGE
+                        : exit_of_failure(command->code),
+                    (const char *)text.data);
+        bytes_fini(&text);
+    }
+    json_object_fini(&o);
 }
 
 /* Reads the strings of a JSON array, already known to be well formed. */
@@ -128,6 +172,28 @@ read_argv(struct command *command, struct slice array)
     return command->argc > 0 ? ST_OK : ST_INVALID;
 }
 
+/* Between nodes. One that knows nothing of "key" must not run a key's command as the
+ * operator's. */
+static const char *
+argv_name(const struct command *command)
+{
+    return command->login != NULL ? "key_argv" : "argv";
+}
+
+/* Who gave a command that comes from another node. */
+static void
+read_actor(struct command *command, const struct json_object *o)
+{
+    const struct json_member *user = json_find(o, "user");
+    const struct json_member *key = json_find(o, "key");
+    struct access_login login;
+    if (key != NULL && access_login_read(key->value, &login))
+        command_set_login(command, &login);
+    else if (user != NULL && user->type == JSON_STRING)
+        actor_set(&command->actor, ACTOR_USER, VIA_CONTROL, user->value);
+    explicit_bzero(&login, sizeof login);
+}
+
 enum status
 command_read(struct command *command, struct slice line)
 {
@@ -135,12 +201,13 @@ command_read(struct command *command, struct slice line)
     enum status st = ST_INVALID;
     json_object_init(o);
     if (utf8_is_valid(line) && json_parse(o, line) == JSON_IS_OBJECT) {
-        const struct json_member *m = json_find(o, "argv");
+        bool is_passed_on = command->actor.kind == ACTOR_CLUSTER;
+        if (is_passed_on)
+            read_actor(command, o);
+        const struct json_member *m =
+            json_find(o, is_passed_on ? argv_name(command) : "argv");
         if (m != NULL && m->type == JSON_ARRAY)
             st = read_argv(command, m->value);
-        m = json_find(o, "user");
-        if (command->actor.kind == ACTOR_CLUSTER && m != NULL && m->type == JSON_STRING)
-            actor_set(&command->actor, ACTOR_USER, VIA_CONTROL, m->value);
     }
     json_object_fini(o);
     mem_free(o);
@@ -153,10 +220,13 @@ command_write(const struct command *command, struct bytes *out)
     struct json_writer w;
     json_write_begin(&w, out);
     json_object_begin(&w, NULL);
-    json_array_begin(&w, "argv");
+    json_array_begin(&w, argv_name(command));
     for (size_t i = 0; i < command->argc; i++)
         json_put_string(&w, NULL, command->argv[i]);
     json_array_end(&w);
+    if (command->login != NULL) /* nothing in it needs an escape */
+        bytes_printf(out, ",\"key\":\"%s:%s\"", command->login->given.id,
+                     command->login->given.secret);
     if (command->actor.kind == ACTOR_USER)
         json_put_text(&w, "user",
                       slice_of(command->actor.name, command->actor.name_size));

@@ -11,8 +11,8 @@ enum command_place {
     COMMAND_AT_LEADER = 1,
     COMMAND_AT_LEADER_IF_ANY = 2, /* here when there is none */
     COMMAND_ABOUT_LEADER = 3,     /* at the leader, also while it hands over */
-    /* At the leader, and not for the operator alone: it asks for its caller's rights
-     * (caller.h). */
+    /* At the leader, and also for administrators over wss: it asks for its caller's
+     * rights itself (caller.h). */
     COMMAND_BY_RIGHT = 4,
 };
 
@@ -43,6 +43,7 @@ extern const struct command_info COMMANDS_SESSION[];  /* commands_session.c */
 extern const struct command_info COMMANDS_SETTINGS[]; /* commands_settings.c */
 extern const struct command_info COMMANDS_TOPIC[];    /* commands_topic.c */
 
+bool command_exists(const struct command *command);
 enum command_place command_place(const struct command *command);
 /* A node's id, 1 to 1000000 (node-id). False: it is none. */
 bool command_parse_id(const char *text, uint64_t *ret_id);

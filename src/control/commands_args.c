@@ -228,7 +228,10 @@ command_find(struct command *command, enum queue_kind kind, const char *name)
 {
     const struct queue *q = state_queue_by_name(replica_state(command->node->replica),
                                                 slice_from_text(name));
-    bool is_seen = q != NULL && caller_sees(command, q);
+    if (command->queue_rights != 0 &&
+        !caller_needs(command, command->queue_rights, name))
+        return NULL;
+    bool is_seen = command->queue_rights != 0 || (q != NULL && caller_sees(command, q));
     if (!is_seen && !caller_needs(command, ACCESS_TO_SEE, name))
         return NULL;
     if (q != NULL && (kind == KIND_QUEUE || kind == command_kind_of(command, q)))
@@ -242,6 +245,12 @@ command_find(struct command *command, enum queue_kind kind, const char *name)
     return NULL;
 }
 
+static const struct queue *
+first_queue(const struct state *s)
+{
+    return CONTAINER_OF(list_first(&s->queues), struct queue, in_state);
+}
+
 const struct queue *
 command_find_queue(struct command *command, const struct command_args *args)
 {
@@ -250,8 +259,8 @@ command_find_queue(struct command *command, const struct command_args *args)
     const struct queue *q = NULL;
     if (name != NULL) {
         q = command_find(command, KIND_QUEUE, name);
-    } else if (s->queue_count == 1) {
-        q = CONTAINER_OF(list_first(&s->queues), struct queue, in_state);
+    } else if (s->queue_count == 1 && caller_sees(command, first_queue(s))) {
+        q = command_find(command, KIND_QUEUE, first_queue(s)->name);
     } else {
         command_fail(command, s->queue_count == 0 ? EXIT_NOT_FOUND : EXIT_USAGE,
                      s->queue_count == 0 ? "there is no queue"
@@ -388,7 +397,10 @@ command_list(struct command *command,
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         bool is_fed = kind == KIND_TOPIC && q->subscription != NULL &&
                       q->subscription->topic == only;
-        if ((only == NULL || only == q || is_fed) && caller_sees(command, q))
+        if ((only == NULL || only == q || is_fed) &&
+            (command->queue_rights != 0
+                 ? caller_has(command, command->queue_rights, q->name)
+                 : caller_sees(command, q)))
             put_cb(command, &w, q);
     }
     json_array_end(&w);

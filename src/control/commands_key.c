@@ -165,7 +165,25 @@ run_key_delete(struct command *command)
     command_wait_batch(command, batch);
 }
 
+static void
+run_key_self(struct command *command)
+{
+    struct json_writer w;
+    if (command->caller == NULL) {
+        command_fail(command, EXIT_USAGE, "the control socket is used without a key");
+        return;
+    }
+    access_rules_format(command->caller, &command->text);
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_text(&w, "id", slice_of(command->caller->id, command->caller->id_size));
+    json_put_text(&w, "allow", slice_of(command->text.data, command->text.size));
+    json_object_end(&w);
+    command_done(command);
+}
+
 const struct command_info COMMANDS_KEY[] = {
+    {"key", "self", COMMAND_HERE, 0, 0, run_key_self, "key self"},
     {"key", "create", COMMAND_AT_LEADER, 1, 3, run_key_create,
      "key create NAME --allow RULE..."},
     {"key", "list", COMMAND_AT_LEADER, 0, 0, run_key_list, "key list"},

@@ -2,6 +2,7 @@
  * dead. (Reading and adding them is an administrator's: commands_admin.c.) */
 #include "base/json.h"
 #include "broker/story.h"
+#include "control/caller.h"
 #include "control/commands_bulk.h"
 #include "queue/sweep.h"
 #include "queue/trail.h"
@@ -121,7 +122,8 @@ run_msg_move(struct command *command)
         return;
     if (args.word != NULL)
         command_fail(command, EXIT_USAGE, "'%s' cannot stand here", args.word);
-    else
+    else if (args.to == NULL ||
+             caller_needs(command, ACCESS_PUBLISH | ACCESS_MANAGE, args.to))
         command_bulk_run(command, &args, RUN_MOVE);
 }
 

@@ -57,6 +57,8 @@ run_queue_list(struct command *command)
     json_array_begin(&w, "queues");
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        if (!caller_sees(command, q))
+            continue;
         json_object_begin(&w, NULL);
         put_queue(&w, command, q);
         if (s->queue_count <= SETTINGS_LISTED_MOST)

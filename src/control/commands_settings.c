@@ -78,6 +78,8 @@ read_target(struct command *command, const char *name, uint64_t *ret_number)
 {
     const struct state *s = replica_state(command->node->replica);
     const struct queue *q = state_queue_by_name(s, slice_from_text(name));
+    if (name[0] != '\0' && !caller_needs(command, ACCESS_PUBLISH | ACCESS_MANAGE, name))
+        return false;
     if (name[0] != '\0' && (q == NULL || strcmp(name, command->argv[2]) == 0)) {
         command_fail(command, q == NULL ? EXIT_NOT_FOUND : EXIT_USAGE,
                      q == NULL ? "dead-letters-to: there is no queue '%s'"

@@ -19,7 +19,6 @@
 #include "control/exit.h"
 #include "node/node.h"
 
-struct access_key;
 struct control_stream;
 
 #define CONTROL_REQUEST (CLUSTER_FRAME_USER + 0)
@@ -30,6 +29,12 @@ struct control_stream;
 
 #define CONTROL_DEADLINE_MS 10000
 #define CONTROL_ARGS_MAX    64
+
+/* Of a command that came to the admin port. */
+struct command_login {
+    struct access_login given;
+    struct access_key key; /* without rights until caller_admit() */
+};
 
 /* A command on its way. Who runs it fills json (an object) and text, sets exit, and
  * calls command_done() once. */
@@ -43,7 +48,9 @@ struct command {
      * is meant where none is named, or NULL. Both are borrowed until it is done. */
     const struct access_key *caller;
     const char *own_queue;
-    bool wants_text; /* a caller gets the JSON alone, unless it asks */
+    struct command_login *login; /* owned, and caller points into it; or NULL */
+    uint8_t queue_rights;        /* command_find() asks for one of these; 0: none */
+    bool wants_text;             /* a caller gets the JSON alone, unless it asks */
     struct bytes json;
     struct bytes text;
     enum control_exit exit;

@@ -32,7 +32,16 @@ errands_init(struct errands *e, struct node *n)
 static void
 forward(struct errands *e, struct command *command, uint64_t leader)
 {
-    struct bytes body = {0};
+    struct bytes body = {.is_secret = true};
+    struct cluster_peer_info info;
+    if (command->login != NULL &&
+        cluster_peer(e->node->cluster, leader, &info) == ST_OK && info.is_connected &&
+        (info.features & CLUSTER_FEATURE_KEYS) == 0) {
+        command_fail(command, EXIT_NO_LEADER,
+                     "the leader, node %llu, runs a version without the admin port",
+                     (unsigned long long)leader);
+        return;
+    }
     command->id = ++e->next_id;
     command->peer = leader;
     bytes_put_u64(&body, command->id);
@@ -103,7 +112,8 @@ errands_run(struct errands *e, struct command *command)
         list_push_back(&e->held, &command->link);
     else if (place == COMMAND_HERE || status.is_serving)
         act(command, command_run);
-    else if (was_forwarded || command->caller != NULL) /* no frame has a caller */
+    else if (was_forwarded ||
+             command->own_queue != NULL) /* no frame has a client of wss */
         command_fail(command, EXIT_NO_LEADER, "the leader has just changed: try again");
     else if (n->is_removed && place != COMMAND_AT_LEADER_IF_ANY)
         command_answer_removed(command);
@@ -269,6 +279,14 @@ turn_waiting(struct errands *e, uint64_t now_ms)
     }
 }
 
+/* It only looks, and so need not wait for a node that no longer leads, and may be frozen. */
+static void
+ask_again(struct errands *e, struct command *command)
+{
+    list_remove(&command->link);
+    errands_run(e, command);
+}
+
 /* Whose node is cut off gets no answer any more. A removal does that to the node it is
  * about, before the answer can leave. */
 static void
@@ -278,8 +296,14 @@ turn_forwarded(struct errands *e, uint64_t now_ms)
     LIST_FOREACH_SAFE (node, &e->forwarded) {
         struct command *command = CONTAINER_OF(node, struct command, link);
         struct cluster_peer_info info;
-        if (cluster_peer(n->cluster, command->peer, &info) == ST_OK &&
-            info.is_connected)
+        struct replica_status status;
+        replica_get_status(n->replica, &status);
+        bool is_reached = cluster_peer(n->cluster, command->peer, &info) == ST_OK &&
+                          info.is_connected;
+        if (command->peer != status.log.leader &&
+            command_place(command) == COMMAND_AT_LEADER_IF_ANY)
+            ask_again(e, command);
+        else if (is_reached)
             (void)is_late(command, now_ms);
         else if (n->is_removed)
             command_answer_removed(command);

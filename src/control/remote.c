@@ -44,11 +44,18 @@ add_value(struct command *command, const struct json_member *m, bool is_setting)
 }
 
 static bool
+is_named(const struct json_member *m, const char *name)
+{
+    return slice_equal(m->key, slice_from_text(name));
+}
+
+static bool
 add_option(struct command *command, const struct json_member *m)
 {
     struct bytes word = {0};
     bool is_flag = m->type == JSON_TRUE || m->type == JSON_FALSE;
-    if (!command_is_option(m->key, !is_flag))
+    /* cluster add reads that one itself. */
+    if (!command_is_option(m->key, !is_flag) && !(is_flag && is_named(m, "stand-by")))
         return false;
     if (m->type == JSON_FALSE)
         return true;
@@ -83,31 +90,67 @@ add_noun_and_verb(struct command *command, const struct json_member *cmd)
     return add_word(command, &verb);
 }
 
+/* The fields that are words of a command, in the order in which these stand. */
+static const char *const WORDS[] = {"name", "id",      "role",   "level",
+                                    "file", "request", "address"};
+
 static bool
-is_named(const struct json_member *m, const char *name)
+is_word(const struct json_member *m)
 {
-    return slice_equal(m->key, slice_from_text(name));
+    for (size_t i = 0; i < sizeof WORDS / sizeof WORDS[0]; i++)
+        if (is_named(m, WORDS[i]))
+            return true;
+    return false;
 }
 
-/* The first field that is wrong, or NULL. */
-static const struct json_member *
-add_fields(struct command *command, const struct json_object *o)
+/* A word must not pass for an option. */
+static bool
+add_word_field(struct command *command, const struct json_member *m)
 {
-    const struct json_member *word = json_find(o, "name");
-    if (word == NULL)
-        word = json_find(o, "id");
-    if (word != NULL &&
-        (!add_value(command, word, false) || strncmp(command->argv[2], "--", 2) == 0))
-        return word;
+    if (command->argc != (is_named(m, "address") ? 3 : 2))
+        return false;
+    if (is_named(m, "request") && m->type == JSON_OBJECT) {
+        struct bytes word = {0};
+        bytes_put_slice(&word, m->value);
+        return add_word(command, &word);
+    }
+    return add_value(command, m, false) &&
+           strncmp(command->argv[command->argc - 1], "--", 2) != 0;
+}
+
+/* The first field that is wrong, or NULL. is_wss: it has those of a request there too. */
+static const struct json_member *
+add_fields(struct command *command, const struct json_object *o, bool is_wss)
+{
+    for (size_t i = 0; i < sizeof WORDS / sizeof WORDS[0]; i++) {
+        const struct json_member *word = json_find(o, WORDS[i]);
+        if (word != NULL && !add_word_field(command, word))
+            return word;
+    }
     for (const struct json_member *m = o->members; m < o->members + o->count; m++) {
-        if (m == word || is_named(m, "cmd") || is_named(m, "context"))
+        if (is_word(m) || (is_wss && (is_named(m, "cmd") || is_named(m, "context"))))
             continue;
-        if (is_named(m, "text") && (m->type == JSON_TRUE || m->type == JSON_FALSE))
+        if (is_wss && is_named(m, "text") &&
+            (m->type == JSON_TRUE || m->type == JSON_FALSE))
             command->wants_text = m->type == JSON_TRUE;
         else if (!(is_named(m, "settings") ? add_settings : add_option)(command, m))
             return m;
     }
     return NULL;
+}
+
+/* False: the command has failed and is gone. */
+static bool
+read_fields(struct command *command, const struct json_object *o, bool is_wss)
+{
+    const struct json_member *wrong = add_fields(command, o, is_wss);
+    if (wrong != NULL)
+        command_fail(command, EXIT_USAGE,
+                     "the field '%.*s' is unknown, or cannot have this value",
+                     wrong->key.size < NAME_SHOWN_BYTES ? (int)wrong->key.size
+                                                        : NAME_SHOWN_BYTES,
+                     (const char *)wrong->key.data);
+    return wrong == NULL;
 }
 
 bool
@@ -118,17 +161,34 @@ remote_read(struct command *command, struct slice request)
     bool is_known = json_parse(&o, request) == JSON_IS_OBJECT &&
                     add_noun_and_verb(command, json_find(&o, "cmd")) &&
                     command_place(command) == COMMAND_BY_RIGHT;
-    const struct json_member *wrong = is_known ? add_fields(command, &o) : NULL;
     if (!is_known)
         command_fail_code(command, FAILURE_COMMAND);
-    else if (wrong != NULL)
-        command_fail(command, EXIT_USAGE,
-                     "the field '%.*s' is unknown, or cannot have this value",
-                     wrong->key.size < NAME_SHOWN_BYTES ? (int)wrong->key.size
-                                                        : NAME_SHOWN_BYTES,
-                     (const char *)wrong->key.data);
+    bool is_good = is_known && read_fields(command, &o, true);
     json_object_fini(&o);
-    return is_known && wrong == NULL;
+    return is_good;
+}
+
+bool
+remote_read_fields(struct command *command, const char *name, struct slice fields)
+{
+    const struct json_member cmd = {.value = slice_from_text(name),
+                                    .type = JSON_STRING};
+    struct json_object o;
+    bool is_good = false;
+    json_object_init(&o);
+    if (!add_noun_and_verb(command, &cmd) || !command_exists(command))
+        command_fail(command, EXIT_NOT_FOUND, "there is no command '%s'", name);
+    else if (strcmp(command->argv[0], "backup") == 0)
+        command_fail(
+            command, EXIT_USAGE,
+            "a backup is no JSON: take it with holdfastctl --url, or at /v1/control");
+    else if (json_parse(&o, fields) != JSON_IS_OBJECT)
+        command_fail(command, EXIT_USAGE,
+                     "a JSON object is wanted, with each field once");
+    else
+        is_good = read_fields(command, &o, false);
+    json_object_fini(&o);
+    return is_good;
 }
 
 /* --- The answer --- */

@@ -3,8 +3,8 @@
  *
  *   {"cmd":"subscription set","name":"cms","kinds":"a,b","settings":{"lease-secs":90}}
  *
- * and runs as the same struct command, with a caller. Only commands that ask for their
- * caller's rights (COMMAND_BY_RIGHT) can be reached so. Core thread only. */
+ * and runs as the same struct command, with a caller. Over wss only commands that ask for their
+ * caller's rights (COMMAND_BY_RIGHT) can be reached. Core thread only. */
 #ifndef HF_CONTROL_REMOTE_H
 #define HF_CONTROL_REMOTE_H
 
@@ -13,6 +13,10 @@
 /* Makes the words of a new command out of a request, which is UTF-8. False: the command
  * has failed and is gone. */
 bool remote_read(struct command *command, struct slice request) MUST_USE;
+/* The same for the admin port, which has every command: name is what "cmd" would be. */
+bool remote_read_fields(struct command *command,
+                        const char *name,
+                        struct slice fields) MUST_USE;
 /* Of a command that is done: 0, or its failure. FAILURE_UNKNOWN: it may have happened. */
 unsigned remote_code(const struct command *command);
 

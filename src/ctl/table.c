@@ -246,6 +246,8 @@ static const struct ctl_command COMMANDS[] = {
 
     {.noun = "key", .verb = "create", .arguments = "NAME", .min_args = 1, .max_args = 1, .ways = ON_SOCKET,
      .right = RIGHT_NODE, .options = OPT(ALLOW), .help = "make an access key and show its secret"},
+    {.noun = "key", .verb = "self", .arguments = "", .ways = ON_SOCKET, .right = RIGHT_NODE,
+     .help = "what the key in use may do"},
     {.noun = "key", .verb = "list", .arguments = "", .ways = ON_SOCKET, .right = RIGHT_NODE,
      .help = "access keys and what they may do", .run_cb = ctl_key_list},
     {.noun = "key", .verb = "rotate", .arguments = "NAME", .min_args = 1, .max_args = 1, .ways = ON_SOCKET,

@@ -179,6 +179,16 @@ conn_drop_all(struct worker *w, const char *cause)
 }
 
 void
+conn_drop_leaders(struct worker *w)
+{
+    LIST_FOREACH_SAFE (node, &w->conns) {
+        struct conn *c = CONTAINER_OF(node, struct conn, in_conns);
+        if (!c->door->is_local)
+            conn_drop(c, "this node no longer leads");
+    }
+}
+
+void
 conn_probe_relayed(struct worker *w, uint64_t relay)
 {
     LIST_FOREACH_SAFE (node, &w->conns) {

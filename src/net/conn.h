@@ -102,6 +102,8 @@ void conn_start(struct arrival *a);
 void conn_set_all_deadlines(struct worker *w);
 /* Ends all at once, without a word (and not a byte after). */
 void conn_drop_all(struct worker *w, const char *cause);
+/* The same for those that only a leader serves. */
+void conn_drop_leaders(struct worker *w);
 /* conn_probe() for all that this node relays to us. */
 void conn_probe_relayed(struct worker *w, uint64_t relay);
 void conn_free(struct conn *c); /* DEAD */

@@ -54,6 +54,7 @@ struct net_door {
     const struct protocol *protocol;
     const void *options;   /* the protocol's, see thread_new() */
     bool is_plain;         /* without TLS, also on the way from another node */
+    bool is_local;         /* its clients are served by this node, whichever leads */
     bool asks_certificate; /* of clients, if there is a client_ca_file; none is fine */
     const char *const *listen_addresses; /* "127.0.0.1:9443", "[::1]:9443" */
     size_t listen_count;

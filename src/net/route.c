@@ -142,11 +142,13 @@ route_arrival(struct arrival *a)
         arrival_free(a);
         return;
     }
-    if (w->route.target.route != NET_SERVE && a->heard_ms == 0) {
+    enum net_route route =
+        w->shared->doors[a->door].is_local ? NET_SERVE : w->route.target.route;
+    if (route != NET_SERVE && a->heard_ms == 0) {
         wait_for_first_byte(a);
         return;
     }
-    switch (w->route.target.route) {
+    switch (route) {
     case NET_SERVE:
         conn_start(a);
         break;
@@ -250,7 +252,7 @@ route_set(struct worker *w, const struct net_target *target)
     r->generation++;
     set_addresses(r);
     if (old == NET_SERVE && target->route != NET_SERVE)
-        conn_drop_all(w, "this node no longer leads");
+        conn_drop_leaders(w);
     look_after_relays(w, target);
     if (target->route == NET_SERVE)
         release(&r->silent);

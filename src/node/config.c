@@ -64,6 +64,7 @@ static const struct key KEYS[] = {
     {"cluster-listen", KEY_ADDRESS, offsetof(struct config, cluster_listen), 0, 0,
      true},
     LISTEN_KEY("pull-listen", pull_listen, false),
+    LISTEN_KEY("admin-listen", admin_listen, false),
     LISTEN_KEY("pull-tls-listen", pull_tls_listen, false),
     LISTEN_KEY("amqp-listen", amqp_listen, false),
     LISTEN_KEY("amqp-login-listen", amqp_login_listen, false),

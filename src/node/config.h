@@ -28,6 +28,7 @@ struct config {
     char *client_advertise;           /* default: the first client-listen */
     struct config_listen pull_listen; /* without TLS: of loopback, or allow_plain */
     struct config_listen pull_tls_listen;
+    struct config_listen admin_listen;
     struct config_listen amqp_listen;       /* without TLS, and without a login */
     struct config_listen amqp_login_listen; /* without TLS */
     struct config_listen amqp_tls_listen;

@@ -7,6 +7,7 @@ keyring_init(struct keyring *k)
 {
     (void)pthread_mutex_init(&k->lock, NULL);
     k->keys = access_keys_new(0);
+    k->keys->may_be_old = true;
     k->version = 0; /* as that of a new state */
 }
 
@@ -18,12 +19,13 @@ keyring_fini(struct keyring *k)
 }
 
 void
-keyring_sync(struct keyring *k, const struct state *s)
+keyring_sync(struct keyring *k, const struct state *s, bool may_be_old)
 {
-    if (k->version == s->access_version)
+    if (k->version == s->access_version && k->keys->may_be_old == may_be_old)
         return;
     k->version = s->access_version;
     struct access_keys *fresh = access_keys_of(s);
+    fresh->may_be_old = may_be_old;
     (void)pthread_mutex_lock(&k->lock);
     struct access_keys *old = k->keys;
     k->keys = fresh;

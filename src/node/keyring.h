@@ -16,7 +16,7 @@ void keyring_init(struct keyring *k);
 void keyring_fini(struct keyring *k); /* references that are out stay good */
 /* Core thread, once a turn, before parcels leave: so that a key is good, or is no more,
  * before the reply that says so. Costs nothing while no key changes. */
-void keyring_sync(struct keyring *k, const struct state *s);
+void keyring_sync(struct keyring *k, const struct state *s, bool may_be_old);
 /* Any thread: a reference to the newest set. keyring: a struct keyring, as a callback of
  * protocols wants it. */
 struct access_keys *keyring_get(void *keyring);

@@ -22,6 +22,7 @@ struct archive_task;
 struct archive_thread;
 struct backup;
 struct control;
+struct desk;
 struct directory_row;
 struct pages;
 struct trouble;
@@ -50,6 +51,7 @@ struct node {
     struct net *net;
     struct auth *auth;
     struct control *control;
+    struct desk *desk; /* of the admin port */
     struct archive_task *archive_tasks;
     struct backup *backup; /* being taken, or NULL */
     uint32_t origin; /* of what the data directory was restored from; 0: it was not */

@@ -265,3 +265,46 @@ access_rules_format(const struct access_key *key, struct bytes *out)
         format_rule(&key->rules[i], out);
     }
 }
+
+bool
+access_is_same_secret(struct slice a, struct slice b)
+{
+    volatile uint8_t difference = a.size != b.size || a.size == 0;
+    for (size_t i = 0; i < a.size && i < b.size; i++)
+        difference |= a.data[i] ^ b.data[i];
+    return difference == 0;
+}
+
+static bool
+is_word(struct slice text, size_t most)
+{
+    for (size_t i = 0; i < text.size; i++)
+        if (!is_name_char(text.data[i]))
+            return false;
+    return text.size > 0 && text.size <= most;
+}
+
+bool
+access_login_read(struct slice pair, struct access_login *ret_login)
+{
+    struct slice id = next_piece(&pair, ':');
+    if (!is_word(id, ACCESS_ID_BYTES) || !is_word(pair, ACCESS_SECRET_BYTES))
+        return false;
+    memset(ret_login, 0, sizeof *ret_login);
+    memcpy(ret_login->id, id.data, id.size);
+    memcpy(ret_login->secret, pair.data, pair.size);
+    return true;
+}
+
+const struct access_key *
+access_log_in(const struct access_keys *set,
+              const struct access_login *login,
+              uint64_t now_ms)
+{
+    const struct access_key *key = access_key_find(set, slice_from_text(login->id));
+    for (int i = 0; key != NULL && i < (now_ms < key->until_ms ? 2 : 1); i++)
+        if (access_is_same_secret(slice_of(key->secret[i], key->secret_size[i]),
+                                  slice_from_text(login->secret)))
+            return key;
+    return NULL;
+}

@@ -31,8 +31,9 @@ enum access_right {
 };
 
 /* Each of these shows that a name is there, with its counters and settings. */
-#define ACCESS_TO_SEE (ACCESS_INSPECT | ACCESS_MANAGE | ACCESS_ADMIN)
-#define ACCESS_TO_SET (ACCESS_MANAGE | ACCESS_ADMIN)
+#define ACCESS_TO_SEE  (ACCESS_INSPECT | ACCESS_MANAGE | ACCESS_ADMIN)
+#define ACCESS_TO_SET  (ACCESS_MANAGE | ACCESS_ADMIN)
+#define ACCESS_TO_READ (ACCESS_INSPECT | ACCESS_MANAGE) /* messages */
 
 struct access_rule {
     uint8_t pattern_size;
@@ -56,6 +57,7 @@ struct access_key {
 struct access_keys {
     _Atomic uint32_t refs;
     uint32_t count;
+    bool may_be_old;          /* its node has not caught up with a leader */
     struct access_key keys[]; /* by id, ascending */
 };
 
@@ -69,6 +71,23 @@ const struct access_key *access_key_find(const struct access_keys *set,
                                          struct slice id);
 /* All the rights that a key has on a queue's name, in any of its rules. */
 uint8_t access_rights(const struct access_key *key, struct slice queue);
+
+/* What a client shows who does not sign its requests. */
+struct access_login {
+    char id[ACCESS_ID_BYTES + 1];
+    char secret[ACCESS_SECRET_BYTES + 1];
+};
+
+#define ACCESS_LOGIN_REFUSAL "there is no access key with this id and secret"
+
+/* "ID:SECRET". False: it cannot be any key's. */
+bool access_login_read(struct slice pair, struct access_login *ret_login) MUST_USE;
+/* The key, if that secret is good at now_ms (since 1970); else NULL. Borrowed from the set. */
+const struct access_key *access_log_in(const struct access_keys *set,
+                                       const struct access_login *login,
+                                       uint64_t now_ms);
+/* Its time does not say where they differ. An empty one is the same as none. */
+bool access_is_same_secret(struct slice a, struct slice b);
 
 /* The dead letters of a subscription, NAME.dlq, have rights of their own: inspect and
  * manage on NAME count there too, and they are consumed by manage, not by consume. Only

@@ -4,5 +4,6 @@ src_parcel_libparcel_a_SOURCES = \
 	src/parcel/failure.c src/parcel/failure.h \
 	src/parcel/access.c src/parcel/access.h \
 	src/parcel/call.c src/parcel/call.h \
+	src/parcel/inquiry.h \
 	src/parcel/parcel.c src/parcel/parcel.h \
 	src/parcel/story.h

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "parcel/call.h"
+#include "parcel/inquiry.h"
 
 #include <assert.h>
 #include <string.h>
@@ -139,6 +140,11 @@ parcel_free(struct parcel *parcel)
     case PARCEL_CALL:
         call_fini((struct call *)(void *)parcel);
         mem_free(parcel);
+        break;
+    case PARCEL_INQUIRY:
+        bytes_fini(&((struct inquiry *)(void *)parcel)->text);
+        bytes_fini(&((struct inquiry *)(void *)parcel)->answer);
+        mem_free_secret(parcel);
         break;
     case PARCEL_DELIVERY:
         blob_put(((struct delivery *)(void *)parcel)->body);

@@ -31,6 +31,7 @@ enum parcel_kind {
     PARCEL_REFUSED, /* a request that is nothing of these: code says why */
     /* the same way, but of who is not logged in: struct call (parcel/call.h) */
     PARCEL_CALL,
+    PARCEL_INQUIRY, /* the same, of the admin port: struct inquiry (parcel/inquiry.h) */
     /* network thread to core: struct signal */
     PARCEL_CLOSED,   /* the connection has ended; only for those that sent a LOGIN, or a
                       * CALL that is not answered */

@@ -207,6 +207,7 @@ config_listen_check(const struct config *c)
     add_all(&p, "amqp-listen", &c->amqp_listen);
     add_all(&p, "amqp-login-listen", &c->amqp_login_listen);
     add_all(&p, "amqp-tls-listen", &c->amqp_tls_listen);
+    add_all(&p, "admin-listen", &c->admin_listen);
     add_cluster(&p, c->cluster_listen);
     add_plain(&p, "http-listen", c->http_listen);
     check_ports(&p);

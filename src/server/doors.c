@@ -3,6 +3,9 @@
  * name. */
 #include "server/doors.h"
 
+#include "admin/desk.h"
+#include "admin/door.h"
+
 #include <openssl/rand.h>
 #include <stdlib.h>
 
@@ -77,6 +80,28 @@ add_amqp(struct doors *d, struct node *n)
     add(d, door, &c->amqp_tls_listen);
 }
 
+static void
+add_admin(struct doors *d, struct node *n)
+{
+    d->admin_door = admin_door();
+    d->admin = (struct http_options){
+        .doors = &d->admin_door,
+        .door_count = 1,
+        .has_tls = true,
+        .wall_ms_cb = wall_ms_cb,
+        .random_cb = random_cb,
+        .keys_cb = keyring_get,
+        .context = &n->keyring,
+        .put_cb = desk_put,
+        .put_context = n->desk,
+    };
+    const struct net_door door = {.name = "admin",
+                                  .protocol = http_protocol(),
+                                  .options = &d->admin,
+                                  .is_local = true};
+    add(d, door, &n->config->admin_listen);
+}
+
 void
 doors_init(struct doors *d, struct node *n)
 {
@@ -102,4 +127,5 @@ doors_init(struct doors *d, struct node *n)
     add(d, pull, &c->pull_listen);
     add(d, pull_tls, &c->pull_tls_listen);
     add_amqp(d, n);
+    add_admin(d, n);
 }

@@ -7,7 +7,7 @@
 #include "protocol/http/door.h"
 #include "protocol/websocket/door.h"
 
-#define DOORS_MAX 6
+#define DOORS_MAX 7
 
 struct doors {
     struct net_door items[DOORS_MAX]; /* for net_open() */
@@ -17,6 +17,8 @@ struct doors {
     struct http_options pull_tls;
     struct amqp_options amqp;
     struct amqp_options amqp_login; /* with TLS too */
+    struct http_options admin;
+    const struct http_door *admin_door;
 };
 
 /* Those that the node's configuration opens. It points into itself: not to be copied. */

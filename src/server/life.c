@@ -2,6 +2,7 @@
  * parts call back. The turns of its loop are in turn.c. */
 #include "server/life.h"
 
+#include "admin/desk.h"
 #include "archive/disk/thread.h"
 #include "archive/frame.h"
 #include "auth/known_logins.h"
@@ -363,6 +364,7 @@ node_open(struct config *config, struct trouble *trouble, struct node **ret_node
     n->is_route_dirty = true;
     mailbox_init(&n->box);
     keyring_init(&n->keyring);
+    n->desk = desk_new(n);
     notify_open(&n->notify);
     enum status st = open_loop(n);
     enum status pages = st;
@@ -443,6 +445,7 @@ node_close(struct node *n)
         }
         mail = mailbox_take(&n->box);
     }
+    desk_free(n->desk);
     notify_close(&n->notify);
     keyring_fini(&n->keyring);
     mem_free(n->directory);

@@ -8,6 +8,7 @@
  * write, one frame per peer and one wake-up per network thread. */
 #include "server/life.h"
 
+#include "admin/desk.h"
 #include "base/version.h"
 #include "control/control.h"
 #include "control/remote.h"
@@ -138,6 +139,20 @@ watch(struct node *n)
     watch_turn(&n->watch, &log, uv_hrtime());
 }
 
+/* Keys may be old from the loss of a leader until all is applied that the next one has
+ * committed. */
+static void
+sync_keys(struct node *n)
+{
+    bool may_be_old = n->route.leader == 0;
+    if (!may_be_old && n->keyring.keys->may_be_old) {
+        struct rlog_status log;
+        rlog_get_status(replica_rlog(n->replica), &log);
+        may_be_old = log.applied_index < log.commit_index;
+    }
+    keyring_sync(&n->keyring, replica_state(n->replica), may_be_old);
+}
+
 static void
 turn_cb(uv_prepare_t *prepare)
 {
@@ -157,13 +172,14 @@ turn_cb(uv_prepare_t *prepare)
     node_watch_members(n, now);
     cluster_flush(n->cluster);
     directory_sync(n);
-    keyring_sync(&n->keyring, replica_state(n->replica));
+    sync_keys(n);
     directory_count_traffic(n, now);
     update_route(n);
     node_watch_disk(n);
     node_watch_memory(n, now);
     bool has_work = send_parcels(n);
     control_turn(n->control, now);
+    has_work = desk_turn(n->desk) || has_work;
     certificates_turn(n, now);
     pages_turn(n->pages, now);
     node_watch_start(n, now);

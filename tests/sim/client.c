@@ -165,6 +165,7 @@ take_parcel(struct sim *s, struct sim_client *c, const struct parcel *parcel)
     case PARCEL_PROBE: /* it answers */
     case PARCEL_CLOSE: /* the hang-up follows */
         break;
+    case PARCEL_INQUIRY:
     case PARCEL_CALL:
         (c->kind == CLIENT_TOPIC ? topics_got : pull_got)(
             s, c, (const struct call *)(const void *)parcel);

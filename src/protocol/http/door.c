@@ -11,6 +11,7 @@
 struct tools {
     struct http_options options;
     struct http_site site;
+    struct mail_chain parcels; /* for options.put_cb */
 };
 
 static void *
@@ -35,6 +36,20 @@ thread_free(void *tools)
     mem_free(t);
 }
 
+static struct mail_chain *
+to_core(struct stream *s)
+{
+    struct tools *t = s->tools;
+    return t->options.put_cb != NULL ? &t->parcels : &s->turn->to_core;
+}
+
+static void
+put_parcels(struct tools *t)
+{
+    if (t->parcels.first != NULL)
+        t->options.put_cb(t->options.put_context, &t->parcels);
+}
+
 static struct http_io
 begin(struct stream *s, struct access_keys **ret_keys)
 {
@@ -46,7 +61,7 @@ begin(struct stream *s, struct access_keys **ret_keys)
         .keys = *ret_keys,
         .unsent = stream_may_ask(s) ? 0 : SIZE_MAX / 2,
         .out = output_begin(&s->out),
-        .to_core = &s->turn->to_core,
+        .to_core = to_core(s),
     };
 }
 
@@ -71,8 +86,10 @@ finish(struct stream *s, struct access_keys *keys, bool has_rest)
     const struct http_conn *c = s->state;
     bool is_waiting = http_conn_is_waiting(c);
     access_keys_put(keys);
+    put_parcels(s->tools);
     /* Only who signed well can make the core do something. */
-    s->is_known = s->is_known || is_waiting;
+    s->is_known = http_conn_has_called(c);
+    s->wants_room = http_conn_wants_room(c);
     s->unanswered_requests = !is_waiting ? 0 : has_rest ? LIMIT_UNANSWERED_REQUESTS : 1;
     tell_memory(s);
     s->due_ms = http_conn_deadline(c);
@@ -94,8 +111,9 @@ open_state(struct stream *s)
 static void
 close_state(struct stream *s)
 {
-    struct http_io io = {.now_ms = s->turn->now_ms, .to_core = &s->turn->to_core};
+    struct http_io io = {.now_ms = s->turn->now_ms, .to_core = to_core(s)};
     http_conn_close(s->state, &io);
+    put_parcels(s->tools);
 }
 
 static size_t
@@ -129,11 +147,11 @@ end_with(struct stream *s, unsigned status)
 static void
 turn(struct stream *s)
 {
-    uint64_t due_ms = http_conn_deadline(s->state);
-    if (s->turn->now_ms >= due_ms)
-        end_with(s, 408);
-    else
-        s->due_ms = due_ms;
+    struct access_keys *keys;
+    struct http_io io = begin(s, &keys);
+    http_conn_turn(s->state, output_unsent_bytes(&s->out) <= LIMIT_HTTP_UNSENT_BYTES,
+                   &io);
+    finish(s, keys, false);
 }
 
 static void

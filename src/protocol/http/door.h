@@ -1,4 +1,4 @@
-/* Door: the pull API as a protocol that the sockets can speak. Pure: what it needs of the
+/* Door: HTTP as a protocol that the sockets can speak. Pure: what it needs of the
  * machine comes from the program. */
 #ifndef HF_PROTOCOL_HTTP_DOOR_H
 #define HF_PROTOCOL_HTTP_DOOR_H
@@ -16,6 +16,9 @@ struct http_options {
     uint64_t (*random_cb)(void *context);
     struct access_keys *(*keys_cb)(void *context); /* a reference to the newest set */
     void *context;
+    /* Takes what is for the core. NULL: that goes to the broker. */
+    void (*put_cb)(void *put_context, struct mail_chain *parcels);
+    void *put_context;
 };
 
 /* Its options are a struct http_options. */

@@ -14,6 +14,7 @@
 #include "base/limits.h"
 #include "parcel/access.h"
 #include "parcel/call.h"
+#include "parcel/inquiry.h"
 
 struct http_header {
     struct slice name;  /* as it came */
@@ -53,10 +54,17 @@ struct http_exchange {
     struct http_response response;
     /* What the door wants to know again in answer(): any bytes, its own. */
     struct bytes notes;
+    /* See http_door.step(): */
+    bool rests;
+    uint32_t rest_ms;
+    bool is_chunked; /* also if the response is whole at once */
+    bool closes;     /* the connection, after this response */
 };
 
 struct http_door {
     const char *name;
+    size_t
+        max_body_bytes; /* 0: LIMIT_HTTP_BODY_BYTES; the first door's counts for its site */
     /* What a door keeps on each network thread from one exchange to the next: hash
      * contexts, remembered keys, room to work in. NULL: nothing. */
     void *(*tools_new)(void);
@@ -67,6 +75,12 @@ struct http_door {
     /* Makes the response of a call that came back. It may take the call's bodies apart,
      * and need not free it. */
     void (*answer)(struct http_exchange *x, struct call *call);
+    /* Instead of these two, for a door whose responses may come in pieces; it gets HEAD and
+     * OPTIONS too. First it is called with the request and NULL. The inquiry that it returns
+     * goes to the core or, with x->rests, lies for rest_ms and until the client has taken its
+     * output; then the next step takes it. NULL ends the exchange. The response begins with
+     * the first step that sets a status, and each step's body is a chunk of it. */
+    struct inquiry *(*step)(struct http_exchange *x, struct inquiry *inquiry);
     /* The server has refused the request, with the status that the response has: makes
      * an error of this protocol of it, and may choose another status. 503: the core
      * could not answer; request is NULL then. No such function: the server's own words.

@@ -11,6 +11,7 @@ static const struct {
     {201, "Created"},
     {204, "No Content"},
     {400, "Bad Request"},
+    {401, "Unauthorized"},
     {403, "Forbidden"},
     {404, "Not Found"},
     {405, "Method Not Allowed"},
@@ -20,6 +21,7 @@ static const struct {
     {413, "Content Too Large"},
     {414, "URI Too Long"},
     {417, "Expectation Failed"},
+    {429, "Too Many Requests"},
     {431, "Request Header Fields Too Large"},
     {500, "Internal Server Error"},
     {501, "Not Implemented"},
@@ -63,6 +65,11 @@ http_response_write(const struct http_response *r,
         bytes_put_text(out, "Connection: close\r\n");
     else if (manner->is_old)
         bytes_put_text(out, "Connection: keep-alive\r\n");
+    if (manner->is_open) {
+        bytes_put_text(out,
+                       manner->is_old ? "\r\n" : "Transfer-Encoding: chunked\r\n\r\n");
+        return;
+    }
     if (r->status != 204) { /* which has no body, and may not speak of one */
         bytes_put_text(out, "Content-Length: ");
         bytes_put_decimal(out, r->body.size);
@@ -71,6 +78,21 @@ http_response_write(const struct http_response *r,
     bytes_put_text(out, "\r\n");
     if (!manner->is_head && r->status != 204)
         bytes_put(out, r->body.data, r->body.size);
+}
+
+void
+http_response_write_piece(struct slice piece,
+                          bool is_last,
+                          bool is_old,
+                          struct bytes *out)
+{
+    if (piece.size > 0 && !is_old)
+        bytes_printf(out, "%zx\r\n", piece.size);
+    bytes_put_slice(out, piece);
+    if (piece.size > 0 && !is_old)
+        bytes_put_text(out, "\r\n");
+    if (is_last && !is_old)
+        bytes_put_text(out, "0\r\n\r\n");
 }
 
 void

@@ -3,7 +3,7 @@
  *          head whole          body whole           no call
  *   HEAD ─────────────► BODY ─────────────► (ask) ──────────► HEAD
  *    │  ▲                │                    │ a call
- *    │  └──── its reply ─┼────────────────────┴──► WAITS
+ *    │  └──── its reply ─┼────────────────────┴──► WAITS ◄──► RESTS
  *    ▼                   ▼
  *   OVER ◄───────────────┘
  *
@@ -28,6 +28,7 @@ enum conn_state {
     CONN_HEAD,
     CONN_BODY,
     CONN_WAITS, /* a call is with the core */
+    CONN_RESTS, /* an inquiry lies here: http_door.step() */
     CONN_OVER,
 };
 
@@ -39,7 +40,10 @@ struct http_conn {
     bool is_tls;
     bool has_begun; /* the first byte of a request is there */
     bool has_called;
-    bool has_left_call; /* with the core, and its client was told an end */
+    bool has_left_call; /* the core may still have something of it */
+    bool is_open;       /* a response in pieces has begun */
+    uint32_t rest_ms;   /* LIMIT_STREAM_STUCK_MS: only until its output is taken */
+    struct inquiry *resting;
     struct http_framing framing;
     struct http_chunks chunks;
     size_t head_size;           /* in partial */
@@ -98,7 +102,7 @@ exchange_of(struct http_conn *c, const struct http_request *request, struct http
     return x;
 }
 
-/* The response goes out; the notes go back to the connection. */
+/* The response goes out, or a piece of it while an inquiry rests; the notes go back to the connection. */
 static void
 finish(struct http_conn *c, struct http_exchange *x, struct http_io *io)
 {
@@ -110,7 +114,17 @@ finish(struct http_conn *c, struct http_exchange *x, struct http_io *io)
         .cors_origin = c->site->cors_origin,
         .date = http_site_date(c->site, io->wall_ms),
     };
-    http_response_write(&x->response, &manner, io->out);
+    bool is_last = c->resting == NULL;
+    manner.is_open = c->is_open || x->is_chunked || !is_last;
+    if (manner.is_open && manner.is_old)
+        manner.keeps_alive = c->framing.keeps_alive = false;
+    if (!c->is_open)
+        http_response_write(&x->response, &manner, io->out);
+    if (manner.is_open)
+        http_response_write_piece(
+            slice_of(x->response.body.data, x->response.body.size), is_last,
+            manner.is_old, io->out);
+    c->is_open = !is_last;
     bytes_fini(&x->response.headers);
     bytes_fini(&x->response.body);
     if (x->notes.capacity > NOTES_KEPT_BYTES)
@@ -175,6 +189,44 @@ long_call_bytes(const struct call *call, const struct bytes *notes)
     return size > LIMIT_HTTP_SMALL_BYTES && call->verb != CALL_RECEIVE ? size : 0;
 }
 
+static void
+send_to_core(struct http_conn *c,
+             struct parcel *parcel,
+             size_t long_bytes,
+             struct http_io *io)
+{
+    set_state(c, CONN_WAITS, io);
+    c->has_called = true;
+    c->asked_bytes = long_bytes;
+    c->site->asked_bytes += c->asked_bytes;
+    mail_chain_add(io->to_core, &parcel->mail);
+}
+
+/* One step of a door that has them. Takes the inquiry. */
+static void
+step_door(struct http_conn *c,
+          struct http_exchange *x,
+          struct inquiry *q,
+          struct http_io *io)
+{
+    c->resting = NULL;
+    q = c->site->doors[c->door]->step(x, q);
+    if (q == NULL) {
+        c->framing.keeps_alive = c->framing.keeps_alive && !x->closes;
+        answer_now(c, x, io);
+    } else if (x->rests) {
+        c->resting = q;
+        c->rest_ms = x->rest_ms;
+        if (c->is_open || x->response.status != 0)
+            finish(c, x, io);
+        set_state(c, CONN_RESTS, io);
+    } else {
+        c->has_left_call = true;
+        send_to_core(c, &q->parcel,
+                     q->text.size > LIMIT_HTTP_SMALL_BYTES ? q->text.size : 0, io);
+    }
+}
+
 /* The request is whole. */
 static void
 ask(struct http_conn *c, const struct http_request *request, struct http_io *io)
@@ -187,6 +239,10 @@ ask(struct http_conn *c, const struct http_request *request, struct http_io *io)
         return;
     }
     struct http_exchange x = exchange_of(c, request, io);
+    if (c->door != NO_DOOR && c->site->doors[c->door]->step != NULL) {
+        step_door(c, &x, NULL, io);
+        return;
+    }
     struct call *call = NULL;
     bool is_answered = answer_by_server(c->site, &x);
     if (!is_answered && c->door != NO_DOOR)
@@ -200,11 +256,7 @@ ask(struct http_conn *c, const struct http_request *request, struct http_io *io)
     bytes_fini(&x.response.headers);
     bytes_fini(&x.response.body);
     c->notes = x.notes;
-    set_state(c, CONN_WAITS, io);
-    c->has_called = true;
-    c->asked_bytes = long_call_bytes(call, &c->notes);
-    c->site->asked_bytes += c->asked_bytes;
-    mail_chain_add(io->to_core, &call->parcel.mail);
+    send_to_core(c, &call->parcel, long_call_bytes(call, &c->notes), io);
 }
 
 /* --- Bytes --- */
@@ -244,7 +296,7 @@ use_head(struct http_conn *c, struct slice head, struct slice *data, struct http
     unsigned status = http_request_read(head, &request, &c->framing);
     request.is_tls = has_tls(c, &request);
     if (status == 0 && !c->framing.is_chunked &&
-        c->framing.length > LIMIT_HTTP_BODY_BYTES)
+        c->framing.length > c->site->max_body_bytes)
         status = 413;
     if (status != 0) {
         bool is_readable = status != 400 && status != 431 && status != 505;
@@ -316,7 +368,7 @@ take_body(struct http_conn *c, struct slice *data)
 {
     size_t have = c->partial.size - c->head_size;
     if (c->framing.is_chunked)
-        return http_chunks_take(&c->chunks, data, LIMIT_HTTP_BODY_BYTES - have,
+        return http_chunks_take(&c->chunks, data, c->site->max_body_bytes - have,
                                 &c->partial);
     size_t left = (size_t)c->framing.length - have;
     size_t size = data->size < left ? data->size : left;
@@ -357,6 +409,7 @@ step(struct http_conn *c, struct slice *data, struct http_io *io)
     case CONN_BODY:
         return step_body(c, data, io);
     case CONN_WAITS:
+    case CONN_RESTS:
         return false;
     case CONN_OVER:
         skip(data, data->size);
@@ -375,13 +428,24 @@ http_conn_take(struct http_conn *c, struct slice data, struct http_io *io)
     return size - data.size;
 }
 
+static void
+drop_resting(struct http_conn *c)
+{
+    if (c->resting != NULL)
+        parcel_free(&c->resting->parcel);
+    c->resting = NULL;
+}
+
+/* A response that has begun is cut short, and so is seen not to be whole. */
 void
 http_conn_end(struct http_conn *c, unsigned status, struct http_io *io)
 {
     c->has_left_call = c->has_left_call || c->state == CONN_WAITS;
+    drop_resting(c);
     if (c->state == CONN_BODY)
         use_partial(c, status, io);
-    else if (c->state == CONN_WAITS || (c->state == CONN_HEAD && c->has_begun))
+    else if ((http_conn_is_waiting(c) && !c->is_open) ||
+             (c->state == CONN_HEAD && c->has_begun))
         refuse(c, NULL, status, io);
     set_state(c, CONN_OVER, io);
 }
@@ -389,6 +453,11 @@ http_conn_end(struct http_conn *c, unsigned status, struct http_io *io)
 void
 http_conn_deliver(struct http_conn *c, struct parcel *parcel, struct http_io *io)
 {
+    if (parcel->kind == PARCEL_INQUIRY && c->state == CONN_WAITS) {
+        struct http_exchange x = exchange_of(c, NULL, io);
+        step_door(c, &x, CONTAINER_OF(parcel, struct inquiry, parcel), io);
+        return;
+    }
     if (parcel->kind == PARCEL_CALL && c->state == CONN_WAITS) {
         struct http_exchange x = exchange_of(c, NULL, io);
         c->site->doors[c->door]->answer(&x, (struct call *)(void *)parcel);
@@ -399,6 +468,27 @@ http_conn_deliver(struct http_conn *c, struct parcel *parcel, struct http_io *io
     parcel_free(parcel);
 }
 
+void
+http_conn_turn(struct http_conn *c, bool has_room, struct http_io *io)
+{
+    bool is_due = io->now_ms >= http_conn_deadline(c);
+    bool wanted_room = http_conn_wants_room(c);
+    if (c->state == CONN_RESTS && has_room && (is_due || wanted_room)) {
+        struct http_exchange x = exchange_of(c, NULL, io);
+        step_door(c, &x, c->resting, io);
+    } else if (c->state == CONN_RESTS && is_due && !wanted_room) {
+        c->rest_ms = LIMIT_STREAM_STUCK_MS;
+    } else if (is_due) {
+        http_conn_end(c, 408, io);
+    }
+}
+
+bool
+http_conn_wants_room(const struct http_conn *c)
+{
+    return c->state == CONN_RESTS && c->rest_ms == LIMIT_STREAM_STUCK_MS;
+}
+
 uint64_t
 http_conn_deadline(const struct http_conn *c)
 {
@@ -407,6 +497,8 @@ http_conn_deadline(const struct http_conn *c)
         return c->begun_ms + (c->has_begun ? LIMIT_HTTP_HEAD_MS : LIMIT_HTTP_IDLE_MS);
     case CONN_BODY:
         return c->begun_ms + LIMIT_HTTP_REQUEST_MS;
+    case CONN_RESTS:
+        return c->begun_ms + c->rest_ms;
     case CONN_WAITS:
     case CONN_OVER:
         break;
@@ -417,16 +509,23 @@ http_conn_deadline(const struct http_conn *c)
 bool
 http_conn_is_waiting(const struct http_conn *c)
 {
-    return c->state == CONN_WAITS;
+    return c->state == CONN_WAITS || c->state == CONN_RESTS;
+}
+
+bool
+http_conn_has_called(const struct http_conn *c)
+{
+    return c->has_called;
 }
 
 struct http_memory
 http_conn_memory(const struct http_conn *c)
 {
     size_t body_size =
-        c->framing.is_chunked ? LIMIT_HTTP_BODY_BYTES : (size_t)c->framing.length;
+        c->framing.is_chunked ? c->site->max_body_bytes : (size_t)c->framing.length;
     return (struct http_memory){
-        .held_bytes = c->partial.capacity,
+        .held_bytes =
+            c->resting != NULL ? c->resting->text.capacity : c->partial.capacity,
         .most_bytes = c->state == CONN_BODY ? c->head_size + body_size : 0,
         .asked_bytes = c->asked_bytes,
     };
@@ -443,6 +542,7 @@ http_conn_close(struct http_conn *c, struct http_io *io)
 {
     bool is_with_core = c->state == CONN_WAITS || c->has_left_call;
     set_state(c, CONN_OVER, io);
+    drop_resting(c);
     bytes_fini(&c->notes);
     if (is_with_core)
         mail_chain_add(io->to_core, &c->closed.parcel.mail);

@@ -1,4 +1,4 @@
-/* Server: one connection of the pull API, from bytes to exchanges and back. Pure: the
+/* Server: one connection of HTTP, from bytes to exchanges and back. Pure: the
  * socket side brings the time and carries the bytes, a door knows what requests mean.
  *
  * A connection has one exchange at a time. What a client sends behind it is left to the
@@ -40,9 +40,16 @@ struct http_conn *http_conn_new(struct http_site *site,
 size_t http_conn_take(struct http_conn *c, struct slice data, struct http_io *io);
 /* A call that came back, or PARCEL_CLOSE: the core is another one now. Takes it. */
 void http_conn_deliver(struct http_conn *c, struct parcel *parcel, struct http_io *io);
-/* A call is with the core. */
+/* An exchange is under way. */
 bool http_conn_is_waiting(const struct http_conn *c);
-/* When http_conn_end() is due with 408, in now_ms; UINT64_MAX: never. */
+/* A door has let one of its requests through to the core. */
+bool http_conn_has_called(const struct http_conn *c);
+/* Does what is due: the next step after a rest, or the end with 408. has_room: the client has
+ * taken most of its output. */
+void http_conn_turn(struct http_conn *c, bool has_room, struct http_io *io);
+/* http_conn_turn() is also due as soon as there is room. */
+bool http_conn_wants_room(const struct http_conn *c);
+/* When http_conn_turn() is due, in now_ms; UINT64_MAX: never. */
 uint64_t http_conn_deadline(const struct http_conn *c);
 /* The connection has to end: a request that has begun, or waits, is told the status. */
 void http_conn_end(struct http_conn *c, unsigned status, struct http_io *io);

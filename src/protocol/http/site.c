@@ -15,6 +15,8 @@ http_site_init(struct http_site *site,
     assert(door_count > 0 && door_count <= HTTP_DOORS);
     *site = (struct http_site){
         .door_count = door_count, .cors_origin = cors_origin, .random = random};
+    site->max_body_bytes = doors[0]->max_body_bytes != 0 ? doors[0]->max_body_bytes
+                                                         : LIMIT_HTTP_BODY_BYTES;
     for (size_t i = 0; i < door_count; i++) {
         site->doors[i] = doors[i];
         site->tools[i] = doors[i]->tools_new == NULL ? NULL : doors[i]->tools_new();

@@ -10,6 +10,7 @@ struct http_site {
     const struct http_door *doors[HTTP_DOORS];
     void *tools[HTTP_DOORS]; /* of each door */
     size_t door_count;
+    size_t max_body_bytes;
     const char *cors_origin; /* NULL: off; else a page's origin, or "*" */
     uint64_t random;         /* ids of requests follow from it */
     size_t asked_bytes;      /* in long calls that are with the core */

@@ -152,6 +152,5 @@ rig_wait(struct rig *r, uint64_t ms)
 {
     r->io.now_ms += ms;
     rig_send(r, slice_of(NULL, 0));
-    if (r->io.now_ms >= http_conn_deadline(r->conn))
-        http_conn_end(r->conn, 408, &r->io);
+    http_conn_turn(r->conn, true, &r->io);
 }
