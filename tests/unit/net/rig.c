@@ -173,16 +173,8 @@ open_net(struct rig *r, const struct rig_options *options)
     const struct websocket_options websocket = {
         "demo", "", OR_DEFAULT(options->allowed_origins, ""), {"self-hosted", "local"}};
     const struct net_door doors[] = {
-        {.name = "",
-         .protocol = websocket_protocol(),
-         .options = &websocket,
-         .listen_addresses = addresses,
-         .listen_count = 1},
-        {.name = "line",
-         .protocol = line_protocol(),
-         .is_plain = true,
-         .listen_addresses = addresses,
-         .listen_count = 1},
+        {"", websocket_protocol(), &websocket, false, false, false, addresses, 1},
+        {"line", line_protocol(), NULL, true, false, false, addresses, 1},
     };
     struct net_options net = {
         .node = options->node == 0 ? 1 : options->node,
