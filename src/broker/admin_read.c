@@ -154,9 +154,7 @@ fill_page(const struct listed *l, uint64_t now_ms, uint32_t most, struct request
         struct message_view *row = &reply->rows[reply->row_count++];
         *row = view_of(m);
         if (reply->is_detailed) {
-            uint8_t reason = trail_death(m, &row->dead_ms);
-            row->dead_reason =
-                reason == 0 ? "unknown" : trail_reason(trail_of_death(reason));
+            row->dead_reason = trail_death_name(trail_death(m, &row->dead_ms));
             row->dead_text = trail_get_text(m);
         }
     }

@@ -3,7 +3,10 @@
  * First it looks which ones fit, then the record and the moves: the same iteration over
  * the same messages, as followers will do it. The leader does its own bookkeeping for
  * each (delays, what a connection was sent), which is why it does not simply apply its
- * record. */
+ * record.
+ *
+ * No record can name a consumer's text. Who chooses by it gets one record for each stretch
+ * of messages that no other text interrupts, all in one entry. */
 #include "broker/operate.h"
 
 #include "broker/admin.h"
@@ -16,6 +19,7 @@
 #include "broker/part.h"
 #include "queue/level.h"
 #include "queue/sweep.h"
+#include "queue/trail.h"
 
 #include <assert.h>
 #include <string.h>
@@ -23,6 +27,7 @@
 /* What was found, for the record. */
 struct found {
     struct record_sweep fields; /* count is of the durable ones */
+    const struct slice *text;   /* of struct bulk */
     bool is_sync;
 };
 
@@ -72,7 +77,7 @@ look(const struct queue *q,
             return;
         }
         result->seen = m->id;
-        if (sweep_fits(&found->fields, m))
+        if (sweep_fits(&found->fields, m) && trail_has_text(m, bulk->text))
             note_found(m, found, result);
     }
 }
@@ -126,20 +131,55 @@ move_all(struct broker *b,
 }
 
 static void
-decide(struct broker *b, struct part *part, struct found *found, bool is_audited)
+decide_sweep(struct broker *b,
+             struct part *part,
+             const struct record_sweep *fields,
+             uint64_t stamp_ms)
 {
     struct record record;
-    record.type = found->fields.is_redrive ? RECORD_REDRIVE_SOME : RECORD_PURGE;
+    record.type = fields->is_redrive ? RECORD_REDRIVE_SOME : RECORD_PURGE;
     record.queue = part->queue->number;
+    record.sweep = *fields;
+    if (fields->is_redrive)
+        record.sweep.order = part->queue->next_order;
+    move_all(b, part, &record.sweep, stamp_ms);
+    if (fields->count > 0)
+        batch_add(b, part, &record);
+}
+
+static void
+decide_stretches(struct broker *b,
+                 struct part *part,
+                 const struct found *found,
+                 uint64_t stamp_ms)
+{
+    struct sweep sweep;
+    sweep_begin(&sweep, part->queue, &found->fields);
+    const struct message *m = sweep_next(&sweep);
+    while (m != NULL) { /* bound: LIMIT_SWEEP_MESSAGES */
+        struct record_sweep stretch = found->fields;
+        stretch.first = m->id;
+        stretch.count = 0;
+        for (; m != NULL && trail_has_text(m, found->text); m = sweep_next(&sweep)) {
+            stretch.last = m->id;
+            stretch.count += m->fields.durability > 0;
+        }
+        decide_sweep(b, part, &stretch, stamp_ms);
+        while (m != NULL && !trail_has_text(m, found->text))
+            m = sweep_next(&sweep);
+    }
+}
+
+static void
+decide(struct broker *b, struct part *part, const struct found *found, bool is_audited)
+{
     uint64_t stamp_ms = b->clock.time_ms;
     if (found->fields.count > 0 || is_audited)
         stamp_ms = batch_begin_now(b, found->is_sync || is_audited);
-    if (found->fields.is_redrive)
-        found->fields.order = part->queue->next_order;
-    record.sweep = found->fields;
-    move_all(b, part, &found->fields, stamp_ms);
-    if (found->fields.count > 0)
-        batch_add(b, part, &record);
+    if (found->text == NULL)
+        decide_sweep(b, part, &found->fields, stamp_ms);
+    else
+        decide_stretches(b, part, found, stamp_ms);
 }
 
 enum status
@@ -149,7 +189,7 @@ bulk_run(struct broker *b,
          bool is_dry,
          struct bulk_result *ret_result)
 {
-    struct found found = {.is_sync = false};
+    struct found found = {.text = bulk->text};
     struct bulk_result result = {.count = 0};
     assert(!bulk->is_redrive || bulk->places == SWEEP_DEAD);
     if (b->state->level < HF_LEVEL_SWEEPS)

@@ -23,6 +23,8 @@ struct bulk {
     struct uuid last;
     uint64_t before_ms; /* dead ones: died before */
     struct slice key;
+    const struct slice
+        *text;     /* the last reason that a holder gave (empty: none); or NULL */
     uint32_t most; /* at most so many; 0: no limit of one's own */
 };
 
@@ -34,7 +36,7 @@ struct bulk_result {
     uint64_t batch;   /* what the result rests on */
 };
 
-/* One step, in one record, so it happens whole or not at all: at most
+/* One step, in one entry, so it happens whole or not at all: at most
  * LIMIT_SWEEP_MESSAGES are looked at. is_dry: only looks. ST_NOTLEADER, ST_NOTFOUND (no
  * such queue), ST_VERSION (the cluster's level is below HF_LEVEL_SWEEPS), ST_FULL (no
  * room, for a redrive). A subscription's dead letters are counted and purged in its

@@ -14,6 +14,7 @@
 #include "queue/level.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
+#include "queue/trail.h"
 
 #include <assert.h>
 #include <string.h>
@@ -38,7 +39,8 @@ struct step {
     struct bytes moves;
     uint32_t moved;
     uint32_t most;
-    struct message *only; /* of struct run_spec */
+    struct message *only;     /* of struct run_spec */
+    const struct slice *text; /* the same */
     uint64_t stamp_ms;
     unsigned no_room; /* the failure at which it stopped, or 0 */
 };
@@ -193,7 +195,8 @@ walk(struct broker *b,
     for (int looked = 0; next != NULL && looked < LIMIT_SWEEP_MESSAGES; looked++) {
         struct message *m = CONTAINER_OF(next, struct message, in_ids);
         bool is_taken = run_takes(run, m) && !message_is_expired(m, b->clock.time_ms) &&
-                        (from == q || m->given.origin == q->number);
+                        (from == q || m->given.origin == q->number) &&
+                        trail_has_text(m, step->text);
         struct queue *to = is_taken ? run_destination(b->state, run, m) : NULL;
         next = step->only != NULL ? NULL : tree_next(next);
         if (to != NULL) {
@@ -296,7 +299,7 @@ move_some(struct broker *b, struct runner *runner, const struct run_spec *spec)
 {
     uint32_t most = spec->most;
     const struct queue_run *run = run_running(runner->part->queue, runner->kind);
-    struct step step = {.most = most, .only = spec->only};
+    struct step step = {.most = most, .only = spec->only, .text = spec->text};
     bool is_done = false;
     for (int looked = 0; looked < RUN_SOME_LOOKED && !is_done && step.no_room == 0;
          looked += LIMIT_SWEEP_MESSAGES)
@@ -386,6 +389,7 @@ unsigned
 broker_start_run(struct broker *b, const struct queue *q, const struct run_spec *spec)
 {
     assert(b->is_leading && spec->key.size <= LIMIT_KEY_BYTES);
+    assert(spec->text == NULL || spec->most != 0);
     assert(spec->most == 0 ||
            (spec->kind == RUN_REDRIVE && spec->most <= RUN_STEP_MESSAGES));
     struct queue_run run = {

@@ -24,7 +24,8 @@ struct run_spec {
     /* RUN_REDRIVE: only so many of the oldest, RUN_STEP_MESSAGES at most; the run has
      * ended when broker_start_run() returns. 0: all. */
     uint32_t most;
-    struct message *only; /* with most: this dead letter and no other; or NULL */
+    struct message *only;     /* with most: this dead letter and no other; or NULL */
+    const struct slice *text; /* with most: as in struct bulk. No record keeps it */
 };
 
 /* Both are for a broker that leads, and give 0 or a failure (parcel/failure.h), after

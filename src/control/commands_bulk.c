@@ -14,7 +14,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define FILTER_MOST 256
+#define FILTER_MOST (256 + LIMIT_REASON_BYTES)
+#define TEXT_IS     "text="
 
 struct bulk_job {
     struct bulk bulk;
@@ -25,7 +26,8 @@ struct bulk_job {
     bool is_all;
     bool is_dry;
     char queue[LIMIT_QUEUE_NAME_BYTES + 1];
-    char filter[FILTER_MOST]; /* what bulk.key points into */
+    char filter[FILTER_MOST]; /* what bulk.key and text point into */
+    struct slice text;
 };
 
 static bool
@@ -71,6 +73,15 @@ read_filter(struct bulk *bulk, char *pair, uint64_t now_ms)
     return is_dead && strcmp(pair, "older") == 0 && read_older(bulk, value, now_ms);
 }
 
+const char *
+command_filter_text(const char *filter)
+{
+    if (filter == NULL || slice_begins_with(slice_from_text(filter), TEXT_IS))
+        return filter;
+    const char *comma = strstr(filter, "," TEXT_IS);
+    return comma == NULL ? NULL : comma + 1;
+}
+
 static bool
 read_filters(struct bulk_job *job, const char *filter, uint64_t now_ms)
 {
@@ -78,8 +89,14 @@ read_filters(struct bulk_job *job, const char *filter, uint64_t now_ms)
     if (strlen(filter) >= sizeof job->filter)
         return false;
     memcpy(job->filter, filter, strlen(filter) + 1);
+    const char *text = command_filter_text(job->filter);
+    if (text != NULL && job->bulk.places == SWEEP_DEAD) {
+        job->text = slice_from_text(text + strlen(TEXT_IS));
+        job->bulk.text = &job->text;
+        job->filter[text - job->filter] = '\0';
+    }
     char *pair = strtok_r(job->filter, ",", &rest);
-    bool is_good = pair != NULL;
+    bool is_good = pair != NULL || job->bulk.text != NULL;
     for (; is_good && pair != NULL; pair = strtok_r(NULL, ",", &rest))
         is_good = read_filter(&job->bulk, pair, now_ms);
     return is_good;
@@ -158,12 +175,12 @@ job_new(struct command *command,
     (void)snprintf(job->queue, sizeof job->queue, "%s", q->name);
     if (args->filter != NULL &&
         !read_filters(job, args->filter, broker_cluster_time_ms(b))) {
-        command_fail(
-            command, EXIT_USAGE,
-            places == SWEEP_DEAD
-                ? "--filter takes reason=nack|moved|damaged|attempts, key=PUBLISHERKEY "
-                  "and older=SECONDS, with commas between"
-                : "--filter takes key=PUBLISHERKEY");
+        command_fail(command, EXIT_USAGE,
+                     places == SWEEP_DEAD
+                         ? "--filter takes reason=nack|moved|damaged|attempts, "
+                           "key=PUBLISHERKEY, older=SECONDS and, as the last one, "
+                           "text=TEXT, with commas between"
+                         : "--filter takes key=PUBLISHERKEY");
         return NULL;
     }
     return job;
@@ -201,6 +218,7 @@ command_bulk_run(struct command *command,
         .reasons = job->bulk.reasons,
         .before_ms = job->bulk.before_ms,
         .most = args->count,
+        .text = job->bulk.text,
     };
     command_answer_start(
         command, q, &spec,

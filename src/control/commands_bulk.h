@@ -5,6 +5,9 @@
 
 #include "control/commands_run.h"
 
+/* Where text=TEXT begins in a filter; NULL: nowhere, or there is no filter. TEXT is all the
+ * rest, commas too. Only a run with --count can have it. */
+const char *command_filter_text(const char *filter);
 /* Takes the command. Each record is committed before the next one is decided, and other
  * work is done in between; the command is answered after the last one. places: of
  * queue/sweep.h. */

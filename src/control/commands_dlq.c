@@ -85,6 +85,7 @@ run_dlq_redrive(struct command *command)
         return;
     bool needs_run = args.rate != 0 || args.has_no_wait;
     bool has_runs = replica_state(command->node->replica)->level >= HF_LEVEL_RUNS;
+    bool has_text = command_filter_text(args.filter) != NULL;
     if (needs_run && !args.is_all)
         command_fail(command, EXIT_USAGE, "--rate and --no-wait go with --all");
     else if (q->topic != NULL)
@@ -97,9 +98,15 @@ run_dlq_redrive(struct command *command)
         command_fail(command, EXIT_USAGE,
                      "--count is at most %d for a subscription: take --all",
                      RUN_STEP_MESSAGES);
+    else if (has_text && needs_run)
+        command_fail(command, EXIT_USAGE, "--rate and --no-wait do not go with text=");
+    else if (has_text && q->subscription != NULL && args.is_all && !args.is_dry)
+        command_fail(command, EXIT_USAGE,
+                     "for a subscription text= needs --count, of at most %d",
+                     RUN_STEP_MESSAGES);
     else if (args.word != NULL)
         redrive_one(command, &args, q);
-    else if ((args.is_all || q->subscription != NULL) && !args.is_dry &&
+    else if (((args.is_all && !has_text) || q->subscription != NULL) && !args.is_dry &&
              (has_runs || needs_run))
         command_bulk_run(command, &args, RUN_REDRIVE);
     else

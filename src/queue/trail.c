@@ -152,6 +152,25 @@ trail_death(const struct message *m, uint64_t *ret_ms)
     return 0;
 }
 
+const char *
+trail_death_name(uint8_t reason)
+{
+    return reason == 0 ? "unknown" : trail_reason(trail_of_death(reason));
+}
+
+struct slice
+trail_text(const struct message *m)
+{
+    bool has_text = m->trail != NULL && m->trail->text != NULL;
+    return has_text ? blob_slice(m->trail->text) : slice_of(NULL, 0);
+}
+
+bool
+trail_has_text(const struct message *m, const struct slice *text)
+{
+    return text == NULL || slice_equal(trail_text(m), *text);
+}
+
 struct blob *
 trail_get_text(const struct message *m)
 {

@@ -54,8 +54,14 @@ uint8_t trail_of_death(enum dead_reason reason);
 /* Why and when a dead letter died, also one that waits in another queue. When its trail
  * no longer says: 0, and since when it waits. */
 uint8_t trail_death(const struct message *m, uint64_t *ret_ms);
+/* Such a reason as answers and filters say it; of 0: "unknown". */
+const char *trail_death_name(uint8_t reason);
 /* The last reason that a holder gave for its failure: a new reference, or NULL. */
 struct blob *trail_get_text(const struct message *m);
+/* The same, borrowed from the message; empty: there is none. */
+struct slice trail_text(const struct message *m);
+/* Whether that is the text. Every message has the text NULL. */
+bool trail_has_text(const struct message *m, const struct slice *text);
 /* May this be one? */
 bool trail_is_text(struct slice text);
 /* A verb (queue/verbs.h), of a message that has a trail: this is it now. */

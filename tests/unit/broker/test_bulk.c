@@ -8,6 +8,7 @@
 #include "broker/operate.h"
 #include "queue/level.h"
 #include "queue/sweep.h"
+#include "queue/trail.h"
 
 #include <string.h>
 
@@ -257,6 +258,37 @@ START_TEST(connections_of_a_role_are_closed_and_their_sessions_saved)
 }
 END_TEST
 
+/* Two of each five get the text; once they are purged, once redriven. */
+START_TEST(a_text_chooses_the_same_dead_letters_on_a_follower)
+{
+    const struct slice text = slice_from_text("timeout");
+    struct bulk bulk = {.is_redrive = _i, .places = SWEEP_DEAD, .text = &text};
+    struct bulk_result result;
+    world_stop(&w);
+    for (uint32_t i = 0; i < MESSAGES; i++) {
+        struct bytes entry = {0};
+        struct record record = {.type = RECORD_REASON,
+                                .queue = world_queue(&w)->number};
+        record.reason = (struct record_reason){
+            id_of(i), i % 5 < 2 ? text : slice_from_text("timeout 2")};
+        entry_begin(&entry, w.state->stamp_ms);
+        entry_add(&entry, &record);
+        apply(&entry);
+    }
+    world_lead(&w);
+    do {
+        result = run(&bulk, false);
+        go_on(&bulk, &result);
+        world_commit(&w);
+    } while (result.has_more);
+    const struct queue *q = state_queue(w.other, world_queue(&w)->number);
+    ck_assert_uint_eq(q->counts.dead, MESSAGES / 5 * 3);
+    ck_assert_uint_eq(q->waiting.count, bulk.is_redrive ? MESSAGES / 5 * 2 : 0);
+    for (const struct tree_node *n = tree_first(&q->dead); n != NULL; n = tree_next(n))
+        ck_assert(!trail_has_text(CONTAINER_OF(n, struct message, in_ids), &text));
+}
+END_TEST
+
 Suite *
 suite_bulk(void)
 {
@@ -271,6 +303,7 @@ suite_bulk(void)
     tcase_add_test(tc, nothing_is_redriven_without_room_and_purging_goes_on);
     tcase_add_test(tc, dead_letters_expire_behind_many_that_died_later);
     tcase_add_test(tc, connections_of_a_role_are_closed_and_their_sessions_saved);
+    tcase_add_loop_test(tc, a_text_chooses_the_same_dead_letters_on_a_follower, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
 }
