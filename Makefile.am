@@ -34,8 +34,9 @@ DISK_LIBS = raft/offline/liboffline.a raft/disk/libdisk.a $(RLOG_LIBS)
 CLUSTER_LIBS = cluster/libcluster.a $(RLOG_LIBS) $(LIBUV_LIBS)
 ARCHIVE_LIBS = src/archive/disk/libdisk.a src/archive/libarchive.a $(QUEUE_LIBS)
 REPLICA_LIBS = src/replica/libreplica.a src/archive/libarchive.a raft/librlog.a $(RAFT_LIBS) $(BROKER_LIBS)
+INSIGHT_LIBS = src/insight/libinsight.a src/protocol/content/libcontent.a $(BROKER_LIBS)
 NET_LIBS = src/net/libnet.a $(PROTOCOL_LIBS) $(LIBEVENT_LIBS)
-SERVER_LIBS = src/server/libserver.a src/admin/libadmin.a src/control/libcontrol.a src/node/libnode.a src/auth/libauth.a \
+SERVER_LIBS = src/server/libserver.a src/admin/libadmin.a src/control/libcontrol.a src/node/libnode.a src/insight/libinsight.a src/auth/libauth.a \
 	src/net/libnet.a src/replica/libreplica.a src/archive/disk/libdisk.a src/archive/libarchive.a cluster/libcluster.a \
 	raft/offline/liboffline.a raft/disk/libdisk.a raft/librlog.a $(RAFT_LIBS) \
 	src/protocol/websocket/libwebsocket.a src/protocol/sqs/libsqs.a src/protocol/smq/libsmq.a \
@@ -66,6 +67,7 @@ include $(srcdir)/src/archive/disk/files.mk
 include $(srcdir)/src/replica/files.mk
 include $(srcdir)/src/net/files.mk
 include $(srcdir)/src/auth/files.mk
+include $(srcdir)/src/insight/files.mk
 include $(srcdir)/src/node/files.mk
 include $(srcdir)/src/control/files.mk
 include $(srcdir)/src/console/files.mk

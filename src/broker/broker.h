@@ -204,8 +204,9 @@ struct queue_live {
     uint64_t columns[STATS_COLUMNS]; /* as getlivestats */
     uint64_t copy_publishers;
     uint64_t copy_subscribers;
-    uint64_t tasks; /* connections that max-tasks counts */
-    uint64_t polls; /* calls that wait for a message */
+    uint64_t tasks;     /* connections that max-tasks counts */
+    uint64_t polls;     /* calls that wait for a message */
+    uint64_t with_room; /* sessions that would take one */
 };
 void broker_queue_live(const struct broker *b,
                        const struct queue *q,

@@ -117,6 +117,24 @@ broker_read_events(const struct broker *b,
     return e != NULL;
 }
 
+void
+broker_read_latest_audit(const struct broker *b,
+                         uint32_t count,
+                         const struct viewer *viewer,
+                         struct json_writer *w)
+{
+    const struct event_query query = {.list = EVENTS_AUDIT};
+    const struct kept_event *e = events_newest(b->state);
+    for (int looked = 0; e != NULL && count > 0 && looked < PAGE_LOOKED; looked++) {
+        enum sight sight = sight_of(viewer, &e->fields);
+        if (sight != SEES_NOTHING && fits(&query, &e->fields, b->clock.time_ms)) {
+            put_event(w, e, sight);
+            count--;
+        }
+        e = events_prev(e);
+    }
+}
+
 const struct event_totals *
 broker_event_totals(const struct broker *b)
 {

@@ -33,6 +33,13 @@ bool broker_read_events(const struct broker *b,
                         const struct viewer *viewer,
                         struct json_writer *w);
 
+/* Writes the newest lines of the audit log as elements of an array, the newest first. There
+ * may be fewer than count where the viewer's lie far back. */
+void broker_read_latest_audit(const struct broker *b,
+                              uint32_t count,
+                              const struct viewer *viewer,
+                              struct json_writer *w);
+
 /* What this node decided as the leader, for its metrics. */
 struct event_totals {
     uint64_t added[EVENT_ACTION_COUNT];

@@ -211,6 +211,7 @@ broker_queue_live(const struct broker *b,
     ret_live->copy_subscribers = part->logged_in[QUEUE_COPY][ROLE_SUBSCRIBER];
     ret_live->tasks = part->tasks;
     ret_live->polls = part->poll_count;
+    ret_live->with_room = part->room.count;
 }
 
 uint64_t

@@ -102,3 +102,17 @@ message_story(const struct queue *q,
     }
     add_present(ret_story, m);
 }
+
+void
+story_put_event(struct json_writer *w, const struct story_event *e)
+{
+    json_object_begin(w, NULL);
+    if (e->at_ms != 0)
+        json_put_u64(w, "at_ms", e->at_ms);
+    json_put_string(w, "event", e->name);
+    if (e->reason[0] != '\0')
+        json_put_string(w, "reason", e->reason);
+    if (e->session != 0)
+        json_put_u64(w, "session", e->session);
+    json_object_end(w);
+}

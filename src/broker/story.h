@@ -2,6 +2,7 @@
 #ifndef HF_BROKER_STORY_H
 #define HF_BROKER_STORY_H
 
+#include "base/json.h"
 #include "parcel/story.h"
 #include "queue/state.h"
 
@@ -13,6 +14,8 @@ void message_story(const struct queue *q,
                    const struct message *m,
                    uint64_t now_ms,
                    struct message_story *ret_story);
+/* As an element of an array. */
+void story_put_event(struct json_writer *w, const struct story_event *e);
 /* All zero unless it is a message of a topic that waits or is held as a dead letter. */
 struct death story_death(const struct message *m);
 

@@ -6,8 +6,6 @@
 
 #include <string.h>
 
-#define ALL_NAMES "*" /* no queue is called so, and no pattern but * fits it */
-
 /* What a key needs for a command that is not COMMAND_BY_RIGHT: one of the rights on the queue
  * that it is about, and one on all names; 0: none, or the command asks for them itself. Whatever
  * is not here needs admin on all names. */
@@ -32,7 +30,9 @@ static const struct need {
     {"msg", "history", ACCESS_TO_READ, 0},
     {"msg", "move", ACCESS_MANAGE, 0},
     {"msg", "purge", ACCESS_MANAGE, 0},
+    {"node", "health", 0, ACCESS_TO_SEE},
     {"overview", "show", 0, 0},
+    {"problem", "list", 0, 0},
     {"queue", "create", 0, 0},
     {"queue", "delete", 0, 0},
     {"queue", "list", 0, 0},

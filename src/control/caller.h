@@ -9,6 +9,8 @@
 #include "control/control.h"
 #include "parcel/access.h"
 
+#define ALL_NAMES "*" /* no queue is called so, and no pattern but * fits it */
+
 /* Before a command runs: is its login good, and may its caller give such a command at all?
  * False: the command has failed and is gone. */
 bool caller_admit(struct command *command, bool is_by_right) MUST_USE;

@@ -33,6 +33,7 @@ extern const struct command_info COMMANDS_BACKUP[];   /* commands_backup.c */
 extern const struct command_info COMMANDS_CLUSTER[];  /* commands_cluster.c */
 extern const struct command_info COMMANDS_CREATE[];   /* commands_create.c */
 extern const struct command_info COMMANDS_DLQ[];      /* commands_dlq.c */
+extern const struct command_info COMMANDS_INSIGHT[];  /* commands_insight.c */
 extern const struct command_info COMMANDS_KEY[];      /* commands_key.c */
 extern const struct command_info COMMANDS_LOGIN[];    /* commands_login.c */
 extern const struct command_info COMMANDS_MEMBERS[];  /* commands_members.c */

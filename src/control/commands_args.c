@@ -36,6 +36,9 @@ static const struct {
     {"--prefix", COMMAND_PREFIX, true},
     {"--from", COMMAND_FROM, true},
     {"--key", COMMAND_KEY, true},
+    {"--state", COMMAND_STATE, true},
+    {"--match", COMMAND_MATCH, true},
+    {"--after", COMMAND_AFTER, true},
 };
 
 bool
@@ -125,6 +128,15 @@ set_option(struct command_args *args, enum command_option option, const char *va
         return true;
     case COMMAND_FROM:
         args->from = value;
+        return true;
+    case COMMAND_AFTER:
+        args->after = value;
+        return true;
+    case COMMAND_MATCH:
+        args->match = value;
+        return true;
+    case COMMAND_STATE:
+        args->state = value;
         return true;
     case COMMAND_KEY:
         args->key = value;

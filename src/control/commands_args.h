@@ -28,6 +28,9 @@ enum command_option {
     COMMAND_KEY = 1 << 17,          /* --key KEY */
     COMMAND_SETTINGS = 1 << 18,     /* no option: a name, then SETTING=VALUE... */
     COMMAND_NO_WORD = 1 << 19,      /* no option: there are options alone */
+    COMMAND_STATE = 1 << 20,        /* --state STATE */
+    COMMAND_MATCH = 1 << 21,        /* --match TEXT */
+    COMMAND_AFTER = 1 << 22,        /* --after ID */
 };
 
 /* What has a name among the queues. */
@@ -50,6 +53,9 @@ struct command_args {
     const char *prefix;
     const char *from;
     const char *key;
+    const char *state;
+    const char *match;
+    const char *after;
     const char *settings[CONTROL_ARGS_MAX];
     size_t setting_count;
     enum queue_tier tier;

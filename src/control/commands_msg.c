@@ -30,15 +30,7 @@ put_event(struct command *command, struct json_writer *w, const struct story_eve
     char time[COMMAND_TIME_BYTES] = "-";
     if (e->at_ms != 0)
         command_time(e->at_ms, time);
-    json_object_begin(w, NULL);
-    if (e->at_ms != 0)
-        json_put_u64(w, "at_ms", e->at_ms);
-    json_put_string(w, "event", e->name);
-    if (e->reason[0] != '\0')
-        json_put_string(w, "reason", e->reason);
-    if (e->session != 0)
-        json_put_u64(w, "session", e->session);
-    json_object_end(w);
+    story_put_event(w, e);
     bytes_printf(&command->text, "\n%-24s  %s", time, e->name);
     if (e->reason[0] != '\0')
         bytes_printf(&command->text, " (%s)", e->reason);

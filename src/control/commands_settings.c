@@ -271,15 +271,14 @@ describe(struct command *command,
 }
 
 /* How much of the nodes a name may use is for who makes names, and how often a
- * subscription may ask for runs is for who has its topic. False: the command has failed
- * and is gone. */
-static bool
-check_right(struct command *command, const struct queue *q, enum setting_id id)
+ * subscription may ask for runs is for who has its topic. */
+struct setting_right
+command_setting_right(const struct queue *q, enum setting_id id)
 {
     bool is_quota = id == SETTING_ARCHIVE_MAX_BYTES ||
                     (id < SETTING_MANUAL_COUNT && !setting_info(id)->is_writable);
     const struct queue *owner = (OF_DAYS >> id & 1) != 0 ? q->subscription->topic : q;
-    return caller_needs(command, is_quota ? ACCESS_ADMIN : ACCESS_TO_SET, owner->name);
+    return (struct setting_right){is_quota ? ACCESS_ADMIN : ACCESS_TO_SET, owner->name};
 }
 
 /* The settings go first: a filter that was read is not refused. */
@@ -317,9 +316,11 @@ run_change(struct command *command)
     if (q == NULL ||
         !command_read_settings(command, &args, command_kind_of(command, q), &set))
         return;
-    for (uint32_t i = 0; i < set.count; i++)
-        if (!check_right(command, q, set.items[i].id))
+    for (uint32_t i = 0; i < set.count; i++) {
+        struct setting_right needed = command_setting_right(q, set.items[i].id);
+        if (!caller_needs(command, needed.rights, needed.name))
             return;
+    }
     if (args.kinds == NULL && args.prefix == NULL) {
         change(command, q, &set, NULL);
         return;

@@ -72,18 +72,12 @@ run_topic_list(struct command *command)
 
 /* --- Subscriptions --- */
 
-static const char *
-state_name(const struct subscription *sub)
-{
-    return sub->fields.is_paused ? "paused" : sub->fields.is_behind ? "behind" : "live";
-}
-
 static void
 put_subscription(struct json_writer *w, const struct subscription *sub)
 {
     json_put_string(w, "subscription", sub->queue->name);
     json_put_string(w, "topic", sub->topic->name);
-    json_put_string(w, "state", state_name(sub));
+    json_put_string(w, "state", subscription_state_name(sub));
     json_put_string(w, "kinds", sub->fields.filter.kinds);
     json_put_string(w, "prefix", sub->fields.filter.prefix);
     json_put_u64(w, "lag", subscription_lag(sub));
@@ -118,15 +112,15 @@ command_show_subscription(struct command *command,
     put_subscription(w, sub);
     json_put_u64(w, "replays_today", replays);
     json_put_u64(w, "redrives_today", redrives);
-    bytes_printf(&command->text,
-                 "\ntopic %s, kinds %s, prefix %s"
-                 "\n%s: lag %llu, missed %llu"
-                 "\ntoday (UTC): replays %u, redrives %u",
-                 sub->topic->name,
-                 f->filter.kinds[0] != '\0' ? f->filter.kinds : "(all)",
-                 f->filter.prefix[0] != '\0' ? f->filter.prefix : "(none)",
-                 state_name(sub), (unsigned long long)subscription_lag(sub),
-                 (unsigned long long)f->missed, replays, redrives);
+    bytes_printf(
+        &command->text,
+        "\ntopic %s, kinds %s, prefix %s"
+        "\n%s: lag %llu, missed %llu"
+        "\ntoday (UTC): replays %u, redrives %u",
+        sub->topic->name, f->filter.kinds[0] != '\0' ? f->filter.kinds : "(all)",
+        f->filter.prefix[0] != '\0' ? f->filter.prefix : "(none)",
+        subscription_state_name(sub), (unsigned long long)subscription_lag(sub),
+        (unsigned long long)f->missed, replays, redrives);
     show_latest(command, w, q, RUN_REPLAY);
     show_latest(command, w, q, RUN_REDRIVE);
 }

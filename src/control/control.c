@@ -384,6 +384,7 @@ control_turn(struct control *c, uint64_t now_ms)
         if (client->stream != NULL && is_stuck(client, now_ms))
             client_close(client);
     }
+    insight_turn(c->node, now_ms);
     backup_turn(c->node, now_ms);
     archive_tasks_turn(c->node, now_ms);
     errands_turn(&c->errands, now_ms);

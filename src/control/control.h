@@ -96,6 +96,12 @@ void control_ask_leader(struct node *n,
                         const char *line,
                         void (*done_cb)(void *ctx, struct command *command),
                         void *done_ctx);
+/* The same of that other node, for a command of COMMAND_HERE. */
+void control_ask_peer(struct node *n,
+                      uint64_t peer,
+                      const char *line,
+                      void (*done_cb)(void *ctx, struct command *command),
+                      void *done_ctx);
 /* For one that was prepared on another thread: does this node still lead, and stay so?
  * False: leadership moves, and the command will begin anew where it is then. True: what
  * the broker decides next is done in the name of its actor. */
@@ -106,6 +112,8 @@ void command_wait_batch(struct command *command, uint64_t batch);
  * number is returned. */
 uint64_t command_wait_reply(struct command *command);
 
+/* commands_insight.c: once a turn. */
+void insight_turn(struct node *n, uint64_t now_ms);
 /* commands_backup.c: once a turn; and at the end. */
 void backup_turn(struct node *n, uint64_t now_ms);
 void backup_stop(struct node *n);

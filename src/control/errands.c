@@ -52,6 +52,20 @@ forward(struct errands *e, struct command *command, uint64_t leader)
     list_push_back(&e->forwarded, &command->link);
 }
 
+void
+control_ask_peer(struct node *n,
+                 uint64_t peer,
+                 const char *line,
+                 void (*done_cb)(void *ctx, struct command *command),
+                 void *done_ctx)
+{
+    struct command *command = command_new(n, done_cb, done_ctx);
+    if (command_read(command, slice_from_text(line)) == ST_OK)
+        forward(control_errands(n->control), command, peer);
+    else
+        command_fail(command, EXIT_USAGE, "that is no command");
+}
+
 static void
 asked_done_cb(void *ctx, struct command *command)
 {

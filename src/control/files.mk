@@ -16,6 +16,7 @@ src_control_libcontrol_a_SOURCES = \
 	src/control/commands_cluster.c \
 	src/control/commands_create.c \
 	src/control/commands_dlq.c \
+	src/control/commands_insight.c \
 	src/control/commands_key.c \
 	src/control/commands_login.c \
 	src/control/commands_members.c \

@@ -39,6 +39,7 @@ static const struct ctl_noun NOUNS[] = {
     {"pub", "publish messages"},
     {"sub", "print messages and acknowledge them"},
     {"bench", "measure rate and latency"},
+    {"problems", "what is wrong now, and what to do"},
     {"top", "watch nodes and queues"},
     {"context", "addresses and logins of queues, kept under a name"},
     {"help", "what there is"},
@@ -304,6 +305,8 @@ static const struct ctl_command COMMANDS[] = {
      .help = "measure rate and latency",
      .count_help = "publish so many messages in all", .wss_cb = ctl_bench},
 
+    {.noun = "problems", .arguments = "", .ways = ON_SOCKET, .right = RIGHT_NODE,
+     .help = "what is wrong now, and what to do", .run_cb = ctl_problems},
     {.noun = "top", .arguments = "", .ways = ON_SOCKET, .right = RIGHT_NODE, .is_stream = true,
      .options = OPT(INTERVAL) | OPT(COUNT), .help = "watch nodes and queues",
      .count_help = "end after so many looks", .run_cb = ctl_top},

@@ -21,4 +21,5 @@ src_node_libnode_a_SOURCES = \
 	src/node/parts.h \
 	src/node/process.c src/node/process.h \
 	src/node/progress.c src/node/progress.h \
+	src/node/rounds.c src/node/rounds.h \
 	src/node/start.c

@@ -187,6 +187,7 @@ metrics_take(struct node *n)
         m->refusals[code - FAILURE_FIRST] = broker_refusals(b, code);
     uint64_t now_ms = broker_is_leading(b) ? broker_cluster_time_ms(b) : node_wall_ms();
     m->events = *broker_event_totals(b);
+    survey_count(&n->rounds.survey, m->problems);
     m->queues_total = s->queue_count;
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);

@@ -7,6 +7,7 @@
 #define HF_NODE_METRICS_H
 
 #include "broker/events.h"
+#include "insight/problems.h"
 #include "net/net.h"
 #include "net/ops.h"
 #include "node/memory.h"
@@ -97,6 +98,7 @@ struct metrics {
     int64_t cluster_certificate_s;
     uint64_t refusals[FAILURE_END - FAILURE_FIRST];
     struct event_totals events;
+    uint32_t problems[PROBLEM_KIND_COUNT][SEVERITY_COUNT];
     uint32_t queues_total;
     uint32_t queue_count; /* of these, as many as are told about */
     struct metrics_queue queues[];

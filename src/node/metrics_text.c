@@ -447,6 +447,22 @@ put_disk(struct prom *p, const struct metrics *m)
                 m->replica.log.is_slow);
 }
 
+static void
+put_problems(struct prom *p, const struct metrics *m)
+{
+    prom_family(
+        p, "holdfast_problems", PROM_GAUGE,
+        "What 'holdfastctl problems' lists; 0 on a node that follows a leader.");
+    for (enum problem_kind kind = 0; kind < PROBLEM_KIND_COUNT; kind++) {
+        for (enum severity s = SEVERITY_WARN; s < SEVERITY_COUNT; s++) {
+            prom_begin(p);
+            prom_label(p, "kind", problem_kind_name(kind));
+            prom_label(p, "severity", severity_name(s));
+            prom_u64(p, m->problems[kind][s]);
+        }
+    }
+}
+
 void
 metrics_text(const struct metrics *m,
              const struct process_status *process,
@@ -464,4 +480,5 @@ metrics_text(const struct metrics *m,
     put_certificates(&p, m);
     put_process(&p, process);
     put_memory(&p, m);
+    put_problems(&p, m);
 }

@@ -13,6 +13,7 @@
 #include "node/metrics.h"
 #include "node/notify.h"
 #include "node/progress.h"
+#include "node/rounds.h"
 #include "raft/disk/disk.h"
 #include "replica/replica.h"
 
@@ -57,6 +58,7 @@ struct node {
     uint32_t origin; /* of what the data directory was restored from; 0: it was not */
     struct pages *pages; /* or NULL: no http-listen */
     struct watch watch;
+    struct rounds rounds;
     struct mailbox box;
     struct mail *mail; /* taken out of the box, not yet handled */
     struct net_target route;

@@ -72,6 +72,12 @@ subscription_of_dlq(const struct state *s, const struct queue *q)
                : NULL;
 }
 
+const char *
+subscription_state_name(const struct subscription *sub)
+{
+    return sub->fields.is_paused ? "paused" : sub->fields.is_behind ? "behind" : "live";
+}
+
 /* --- Verbs --- */
 
 /* A topic is older than its subscriptions, so images and state_free() can go by number. */

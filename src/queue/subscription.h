@@ -34,6 +34,8 @@ bool filter_passes(const struct filter *filter, const struct labels *labels);
 bool subscription_takes(const struct subscription *sub, const struct labels *labels);
 /* Messages of its topic, wanted or not, that it has not come to yet. */
 uint64_t subscription_lag(const struct subscription *sub);
+/* "live", "behind" or "paused". */
+const char *subscription_state_name(const struct subscription *sub);
 /* The subscription whose queue of dead letters q is; NULL: it is none. */
 struct queue *subscription_of_dlq(const struct state *s, const struct queue *q);
 

@@ -365,6 +365,7 @@ node_open(struct config *config, struct trouble *trouble, struct node **ret_node
     mailbox_init(&n->box);
     keyring_init(&n->keyring);
     n->desk = desk_new(n);
+    rounds_init(&n->rounds);
     notify_open(&n->notify);
     enum status st = open_loop(n);
     enum status pages = st;
@@ -448,6 +449,7 @@ node_close(struct node *n)
     desk_free(n->desk);
     notify_close(&n->notify);
     keyring_fini(&n->keyring);
+    rounds_fini(&n->rounds);
     mem_free(n->directory);
     mem_free(n);
 }

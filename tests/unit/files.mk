@@ -19,6 +19,7 @@ include $(srcdir)/tests/unit/archive.mk
 include $(srcdir)/tests/unit/replica.mk
 include $(srcdir)/tests/unit/net.mk
 include $(srcdir)/tests/unit/auth.mk
+include $(srcdir)/tests/unit/insight.mk
 include $(srcdir)/tests/unit/node.mk
 include $(srcdir)/tests/unit/control.mk
 include $(srcdir)/tests/unit/server.mk

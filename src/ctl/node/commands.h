@@ -5,6 +5,7 @@
 
 #include "ctl/cli/options.h"
 
+enum ctl_exit ctl_problems(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_top(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_cluster_members(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_session_list(const struct options *o, int argc, char **argv);

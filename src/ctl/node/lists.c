@@ -263,3 +263,12 @@ ctl_replay_list(const struct options *o, int argc, char **argv)
     (void)argv;
     return run_list(o, &REPLAYS);
 }
+
+enum ctl_exit
+ctl_problems(const struct options *o, int argc, char **argv)
+{
+    static const char *const words[] = {"problem", "list"};
+    (void)argc;
+    (void)argv;
+    return ctl_control(o, 2, words);
+}
