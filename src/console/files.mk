@@ -1,2 +1,31 @@
 # The console. These files are compiled into holdfastd (src/admin).
-console_files = src/console/index.html
+console_files = \
+	src/console/access.js \
+	src/console/api.js \
+	src/console/audit.js \
+	src/console/charts.js \
+	src/console/connection.js \
+	src/console/create.js \
+	src/console/dead-letters.js \
+	src/console/dom.js \
+	src/console/format.js \
+	src/console/icon.svg \
+	src/console/index.html \
+	src/console/keyboard.js \
+	src/console/main.js \
+	src/console/message.js \
+	src/console/messages.js \
+	src/console/overview.js \
+	src/console/parts.js \
+	src/console/queue.js \
+	src/console/queues.js \
+	src/console/replay.js \
+	src/console/runs.js \
+	src/console/screen.js \
+	src/console/search.js \
+	src/console/settings.js \
+	src/console/sign-in.js \
+	src/console/style.css \
+	src/console/test-message.js \
+	src/console/topics.js
+EXTRA_DIST += src/console/README.md

@@ -1,0 +1,96 @@
+// Making elements, and bringing the page up to date with them. A string only ever becomes a text node or the value of
+// an attribute, never HTML.
+
+const SVG_TAGS = new Set(["svg", "path", "line", "rect"]);
+const handlers = new WeakMap();
+
+export const byId = (id) => document.getElementById(id);
+
+/** An absent child leaves an empty text, so that its siblings keep their positions when it comes and goes. */
+function append(element, children) {
+  for (const child of children.flat(Infinity)) element.append(child === false ? "" : (child ?? ""));
+}
+
+/**
+ * Makes an element: h("a.row", { href }, "text", child). The attributes are optional; a function among them is an
+ * event handler. Attributes and children that are false, null or undefined are left out.
+ */
+export function h(selector, ...children) {
+  const [tag, ...classes] = selector.split(".");
+  const element = SVG_TAGS.has(tag)
+    ? document.createElementNS("http://www.w3.org/2000/svg", tag)
+    : document.createElement(tag);
+  const attributes = children[0]?.constructor === Object ? children.shift() : {};
+  const own = {};
+  for (const [name, value] of Object.entries(attributes)) {
+    if (typeof value === "function") own[name] = value;
+    else if (value != null && value !== false) element.setAttribute(name, value === true ? "" : value);
+  }
+  element.classList.add(...classes);
+  setHandlers(element, own);
+  append(element, children);
+  return element;
+}
+
+function setHandlers(element, own) {
+  for (const name in handlers.get(element)) element[name] = null;
+  Object.assign(element, own);
+  handlers.set(element, own);
+}
+
+function morphAttributes(old, next) {
+  for (const name of old.getAttributeNames()) {
+    if (!next.hasAttribute(name)) old.removeAttribute(name);
+  }
+  for (const { name, value } of next.attributes) {
+    if (old.getAttribute(name) === value) continue;
+    old.setAttribute(name, value);
+    if (name === "value" && old !== document.activeElement) old.value = value;
+  }
+}
+
+const keyOf = (node) => node?.dataset?.key;
+
+/** Children with a data-key are matched by it, the others by position. */
+function morphChildren(old, next) {
+  const wantedKeys = new Set([...next.children].map(keyOf));
+  const keyed = new Map();
+  for (const child of [...old.children].filter(keyOf)) {
+    if (wantedKeys.has(keyOf(child))) keyed.set(keyOf(child), child);
+    else child.remove();
+  }
+  let cursor = old.firstChild;
+  for (const wanted of [...next.childNodes]) {
+    const match = keyOf(wanted) ? keyed.get(keyOf(wanted)) : !keyOf(cursor) && cursor;
+    if (match && match === cursor) cursor = cursor.nextSibling;
+    else old.insertBefore(match || wanted, cursor);
+    if (match) morph(match, wanted);
+  }
+  while (cursor?.nextSibling) cursor.nextSibling.remove();
+  cursor?.remove();
+}
+
+function morph(old, next) {
+  if (old.nodeName !== next.nodeName) {
+    old.replaceWith(next);
+  } else if (old.nodeType === Node.TEXT_NODE) {
+    if (old.data !== next.data) old.data = next.data;
+  } else {
+    morphAttributes(old, next);
+    setHandlers(old, handlers.get(next));
+    if (old.hasAttribute("data-steady") && old.matches(":hover, :focus-within")) keepOrder(old, next);
+    morphChildren(old, next);
+  }
+}
+
+/** In a list with data-steady, rows keep their order while somebody points at it. New rows come last. */
+function keepOrder(old, next) {
+  const places = new Map([...old.children].map((row, place) => [keyOf(row), place]));
+  const placeOf = (row) => places.get(keyOf(row)) ?? places.size;
+  next.append(...[...next.children].sort((a, b) => placeOf(a) - placeOf(b)));
+}
+
+/** Gives an element these children. Only what differs changes, so focus, selection and half-typed text survive. */
+export function fill(id, ...children) {
+  morphChildren(byId(id), h("div", children));
+}

@@ -1,0 +1,43 @@
+// Numbers, times and addresses as people read them. Times and durations are in milliseconds.
+
+export const SECOND = 1000;
+export const MINUTE = 60 * SECOND;
+export const HOUR = 60 * MINUTE;
+export const DAY = 24 * HOUR;
+
+const NUMBER = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+const CLOCK = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
+const DATE = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "short" });
+
+// The browser's clock may be wrong, so ages go by the cluster's.
+let clockOffset = 0;
+export const now = () => Date.now() + clockOffset;
+export function setClusterTime(time) {
+  clockOffset = time - Date.now();
+}
+
+export const number = (n) => NUMBER.format(n);
+export const rate = (n) => (n < 100 ? n.toFixed(1) : number(n));
+export const count = (n, one, many = `${one}s`) => `${number(n)} ${Math.round(n) === 1 ? one : many}`;
+export const clock = (time) => CLOCK.format(time);
+export const date = (time) => DATE.format(time);
+export const ago = (time) => (now() - time < 5 * SECOND ? "just now" : `${duration(now() - time)} ago`);
+export const capitalize = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+export const sentence = (text) => capitalize(text) + (text.endsWith(".") ? "" : ".");
+
+export function duration(time) {
+  if (time < SECOND) return "< 1 s";
+  if (time < 100 * SECOND) return `${number(time / SECOND)} s`;
+  if (time < 90 * MINUTE) return `${number(time / MINUTE)} min`;
+  if (time < 36 * HOUR) return `${number(time / HOUR)} h`;
+  return `${number(time / DAY)} days`;
+}
+
+export function size(bytes) {
+  if (bytes < 1024) return count(bytes, "byte");
+  const power = Math.min(4, Math.floor(Math.log2(bytes) / 10));
+  return `${rate(bytes / 1024 ** power)} ${["KiB", "MiB", "GiB", "TiB"][power - 1]}`;
+}
+
+/** The address of a screen: route("queue", "emails") is "#/queue/emails". */
+export const route = (...parts) => `#/${parts.map(encodeURIComponent).join("/")}`;

@@ -1,0 +1,145 @@
+// One queue or subscription: why is it slow, who holds what, and what has died of what?
+import { call, may } from "./api.js";
+import { bar, rateChart } from "./charts.js";
+import { deleteButton } from "./create.js";
+import { deadLetters } from "./dead-letters.js";
+import { h } from "./dom.js";
+import { ago, capitalize, count, duration, now, number, route } from "./format.js";
+import { messageList } from "./messages.js";
+import { amount, askFirst, button, head, mark, queueLink, section, table } from "./parts.js";
+import { oldest } from "./queues.js";
+import { askReplay } from "./replay.js";
+import { isRecent, runList } from "./runs.js";
+import { settingsList } from "./settings.js";
+import { askTestMessage } from "./test-message.js";
+
+const PROTOCOLS = { websocket: "WebSocket", amqp: "AMQP" };
+
+function askEndSession(queue, { session, held }) {
+  askFirst({
+    title: `End session ${session}?`,
+    text: "Its connection is closed, and the messages that it holds go to other consumers.",
+    verb: `End it and release ${number(held)}`,
+    async work() {
+      await call("session/end", { queue, id: session });
+      return `Session ${session} has ended.`;
+    },
+  });
+}
+
+function sessionName({ session, state, door, since_ms, until_ms }) {
+  const note =
+    state === "saved"
+      ? h("small.warn", `Connection lost. Its messages wait ${duration(until_ms - now())} for it`)
+      : h("small", `${PROTOCOLS[door]}, ${ago(since_ms)}`);
+  return [`Session ${session}`, note];
+}
+
+function consumers({ queue, sessions, session_count, consumers: connected, leases, polls }) {
+  const isPolled = leases.count > 0 || polls > 0;
+  const endButton = (row) =>
+    button("End", () => askEndSession(queue, row), { "aria-label": `End session ${row.session}` });
+  return section(
+    "Consumers",
+    h("span.soft", `${number(connected)} connected`),
+    table({
+      label: "Consumers",
+      columns: [
+        { title: "Consumer", kind: "name", cell: sessionName },
+        { title: "Holds", kind: "n", cell: ({ held, capacity }) => `${number(held)} of ${number(capacity)}` },
+        {
+          title: "Longest",
+          kind: "n",
+          cell: ({ longest_age_ms: age }) => (age == null ? amount(null) : duration(age)),
+        },
+        may(queue, "manage") && { kind: "do", cell: endButton },
+      ],
+      rows: sessions,
+      key: (row) => row.session,
+      empty: "Nobody is connected.",
+    }),
+    session_count > sessions.length && h("p.empty", `And ${number(session_count - sessions.length)} more.`),
+    isPolled &&
+      h("p.empty", `By SQS or SMQ: ${count(leases.count, "message")} held, ${count(polls, "request")} waiting.`),
+  );
+}
+
+function busiestKeys(keys) {
+  if (!keys?.top.some(({ key }) => key)) return null;
+  const item = (entry) =>
+    h("li", h("span", entry.key || "(no key)"), h("span.n", number(entry.count)), bar(entry.count / keys.looked));
+  return section(
+    "Keys with most messages",
+    keys.looked < keys.of && h("span.soft", `Of the oldest ${number(keys.looked)}`),
+    h("ul.shares", keys.top.map(item)),
+  );
+}
+
+function summary(queue) {
+  const figure = (name, value) => h("div", h("dt", name), h("dd", value));
+  const problem = ({ severity, text, cause, next }) =>
+    h("div.lead.marked", mark(severity), h("p", capitalize(text), h("small", h("bdi", cause), " ", next)));
+  const target = queue.kind === "queue" && queue.settings.find(({ name }) => name === "dead-letters-to")?.value;
+  return [
+    queue.topic && h("p.soft", "A subscription of ", h("a", { href: route("topic", queue.topic) }, queue.topic), "."),
+    target && h("p.soft", "Its dead letters go to ", queueLink(target), "."),
+    h("div", queue.problems.map(problem)),
+    h(
+      "dl.figures",
+      figure("Waiting", amount(queue.waiting)),
+      figure("Held", amount(queue.held)),
+      figure("Delayed", amount(queue.delayed)),
+      figure("Dead", amount(queue.dead, queue.severity)),
+      figure("Oldest", oldest(queue)),
+    ),
+  ];
+}
+
+export function queueScreen(name) {
+  const chart = rateChart();
+  const messages = messageList(name);
+  const settings = settingsList(name);
+
+  async function load() {
+    const queue = await call("queue/inspect", { name });
+    // The server leaves the keys out for who may not read messages.
+    return { queue, page: queue.keys && (await messages.load(queue)) };
+  }
+
+  function view({ queue, page }) {
+    const runs = queue.runs.filter(isRecent);
+    const all = queue.waiting + queue.held + queue.delayed + queue.dead;
+    const maySend = queue.kind === "queue" && may(name, "publish");
+    const mayReplay = queue.kind === "subscription" && queue.state !== "paused" && may(name, "manage");
+    const mayDelete = queue.kind !== "dlq" && (may(name, "admin") || (queue.topic && may(queue.topic, "admin")));
+    return [
+      head(
+        h("h1", name),
+        maySend && button("Send a test message", () => askTestMessage(name)),
+        mayReplay && button("Replay", () => askReplay(name)),
+      ),
+      summary(queue),
+      h(
+        "div.split",
+        h(
+          "div",
+          chart(queue.history),
+          runs.length > 0 && section("Runs", null, runList(runs)),
+          queue.reasons?.top.length > 0 && deadLetters(queue, messages.showDead),
+          page
+            ? messages.view(queue, page)
+            : section("Messages", null, h("p.empty", "Reading them needs the right inspect or manage.")),
+        ),
+        h(
+          "div.side",
+          consumers(queue),
+          busiestKeys(queue.keys),
+          settings(queue),
+          mayDelete && deleteButton(queue.kind, name, count(all, "message")),
+        ),
+      ),
+    ];
+  }
+
+  return { title: name, load, view };
+}

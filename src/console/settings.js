@@ -1,0 +1,89 @@
+// The settings of a queue: those that matter most with a line of help, the others on request.
+import { call } from "./api.js";
+import { h } from "./dom.js";
+import { number } from "./format.js";
+import { button, field, form, localButton, section } from "./parts.js";
+import { closeDialog, draw, openDialog, say } from "./screen.js";
+
+const HELP = {
+  "max-messages": "Messages that fit into the queue",
+  "max-deliveries": "How often a message is tried. 0: no limit",
+  "retry-delay-secs": "Wait before a returned message comes again",
+  "retention-secs": "How long messages are kept. 0: for ever",
+  "dlq-retention-secs": "How long dead letters are kept. 0: for ever",
+  "key-mode": "What the keys of messages mean",
+};
+
+const shown = (value) => (typeof value === "number" ? number(value) : value || "none");
+
+function valueField({ value, min, max, words }) {
+  const common = { name: "value", autofocus: true };
+  if (words)
+    return h(
+      "label.field",
+      "Value",
+      h(
+        "select",
+        common,
+        words.map((word) => h("option", { selected: word === value }, word)),
+      ),
+    );
+  if (typeof value !== "number") return field("Value", { ...common, value });
+  return field(
+    "Value",
+    { ...common, value, type: "number", min, max, required: true },
+    `From ${number(min)} to ${number(max)}.`,
+  );
+}
+
+function askChange(queue, setting) {
+  const { name } = setting;
+  async function save({ value = "" }) {
+    const { settings, before } = await call("queue/set", { name: queue, settings: { [name]: value } });
+    closeDialog();
+    say(`${name} is now ${shown(settings[name])}. It was ${shown(before[name])}.`);
+  }
+  openDialog({
+    title: `Change ${name} of ${queue}`,
+    view: () => [
+      h("p", HELP[name] && `${HELP[name]}. `, "A change takes effect at once."),
+      form("Save", save, valueField(setting)),
+    ],
+  });
+}
+
+/** Returns the view of a queue's settings. */
+export function settingsList(queue) {
+  let showsAll = false;
+
+  function toggle() {
+    showsAll = !showsAll;
+    draw();
+  }
+
+  function item(setting) {
+    const { name, value } = setting;
+    const change = () => askChange(queue, setting);
+    return h(
+      "li.setting",
+      { "data-key": name },
+      h("span", name, h("small", HELP[name])),
+      setting.may_set
+        ? button(shown(value), change, { "aria-label": `Change ${name}, now ${shown(value)}` })
+        : h("b", shown(value)),
+    );
+  }
+
+  return ({ settings }) => {
+    const first = settings.filter(({ name }) => HELP[name]);
+    const others = settings.filter(({ name }) => !HELP[name]).sort((a, b) => a.name.localeCompare(b.name));
+    return section(
+      "Settings",
+      localButton(showsAll ? "Show fewer" : `Show all ${settings.length}`, toggle, {
+        class: "link accent",
+        "aria-expanded": String(showsAll),
+      }),
+      h("ul", first.map(item), showsAll && others.map(item)),
+    );
+  };
+}
