@@ -11,6 +11,8 @@
 #include "insight/ranking.h"
 #include "insight/report.h"
 
+#include <string.h>
+
 #define RUNS_LISTED    20
 #define RUN_LISTED_MS  (10 * MINUTE_MS) /* after its end */
 #define EVENTS_LISTED  5
@@ -104,6 +106,33 @@ put_recent_runs(struct command *command, struct report *r)
 
 /* --- The cluster --- */
 
+/* The members that take a walk over all queues. They depend on the caller's rules alone, so
+ * those who have the same ones share them for a round. */
+static void
+put_surveyed(struct command *command, struct report *r, const char *match)
+{
+    struct cache *cache = &command->node->rounds.survey.cache;
+    struct bytes *json = &command->json;
+    struct bytes words = {0};
+    size_t start = json->size;
+    bytes_put_u8(&words, command->caller != NULL);
+    bytes_put_block(&words,
+                    slice_of(match, strnlen(match, LIMIT_QUEUE_NAME_BYTES + 1)));
+    if (command->caller != NULL)
+        access_rules_format(command->caller, &words);
+    struct slice question = slice_of(words.data, words.size);
+    struct slice answer = cache_find(cache, question);
+    if (answer.size > 0) {
+        bytes_put_slice(json, answer);
+    } else {
+        report_problems(r, NULL, NULL);
+        report_queues(r, match);
+        put_recent_runs(command, r);
+        cache_add(cache, question, slice_of(json->data + start, json->size - start));
+    }
+    bytes_fini(&words);
+}
+
 static void
 run_overview(struct command *command)
 {
@@ -114,10 +143,8 @@ run_overview(struct command *command)
         return;
     struct report r = begin(command);
     put_source(&r);
-    report_problems(&r, NULL, NULL);
     report_nodes(&r);
-    report_queues(&r, args.match != NULL ? args.match : "");
-    put_recent_runs(command, &r);
+    put_surveyed(command, &r, args.match != NULL ? args.match : "");
     json_array_begin(&r.w, "recent");
     if (r.survey->cluster.is_serving)
         broker_read_latest_audit(r.broker, EVENTS_LISTED, &viewer, &r.w);

@@ -1,6 +1,7 @@
 # What people are shown of a cluster: problems, rates, queues and messages. Begin with survey.h.
 noinst_LIBRARIES += src/insight/libinsight.a
 src_insight_libinsight_a_SOURCES = \
+	src/insight/cache.c src/insight/cache.h \
 	src/insight/facts.c src/insight/facts.h \
 	src/insight/groups.c src/insight/groups.h \
 	src/insight/messages.c src/insight/messages.h \

@@ -53,6 +53,7 @@ void
 survey_clear(struct survey *v)
 {
     drop_below(v, surveyed(tree_first(&v->queues)), UINT64_MAX);
+    cache_clear(&v->cache);
     survey_init(v);
 }
 
@@ -67,6 +68,8 @@ survey_cluster(struct survey *v, const struct cluster_facts *facts, uint64_t now
         problems_judge_node(&problems[i], &facts->nodes[i], now_ms);
     }
     memcpy(v->node_problems, problems, sizeof problems);
+    if (facts->is_serving != v->cluster.is_serving)
+        cache_clear(&v->cache);
     v->cluster = *facts;
     problems_judge_cluster(&v->cluster_problems, facts, now_ms);
 }
@@ -186,6 +189,7 @@ survey_queues(struct survey *v,
     if (v->since_ms == 0)
         v->since_ms = now_ms;
     v->at_ms = now_ms;
+    cache_clear(&v->cache);
 }
 
 const struct surveyed_queue *

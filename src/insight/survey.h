@@ -6,6 +6,7 @@
 #ifndef HF_INSIGHT_SURVEY_H
 #define HF_INSIGHT_SURVEY_H
 
+#include "insight/cache.h"
 #include "insight/problems.h"
 #include "insight/trend.h"
 
@@ -23,14 +24,15 @@ struct surveyed_queue {
     uint64_t mark_waiting;
 };
 
-/* Others only read it. */
+/* Others only read it, but for the cache. */
 struct survey {
     struct cluster_facts cluster;
     struct problems cluster_problems;
     struct problems node_problems[LIMIT_PEERS]; /* as cluster.nodes */
     struct tree queues;                         /* by number */
-    uint64_t since_ms; /* the first round of queues; 0: none yet */
-    uint64_t at_ms;    /* the last one */
+    uint64_t since_ms;  /* the first round of queues; 0: none yet */
+    uint64_t at_ms;     /* the last one */
+    struct cache cache; /* emptied by each round */
 };
 
 void survey_init(struct survey *v);

@@ -60,7 +60,7 @@ const char *trail_death_name(uint8_t reason);
 struct blob *trail_get_text(const struct message *m);
 /* The same, borrowed from the message; empty: there is none. */
 struct slice trail_text(const struct message *m);
-/* Whether that is the text. Every message has the text NULL. */
+/* Whether that is the text. With NULL any text will do. */
 bool trail_has_text(const struct message *m, const struct slice *text);
 /* May this be one? */
 bool trail_is_text(struct slice text);

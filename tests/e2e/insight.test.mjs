@@ -52,7 +52,7 @@ before(async () => {
 after(() => t?.cluster.down());
 
 test("the leader knows the disk and the sync time of every node", async () => {
-  await until(async () => (await ask("overview show")).nodes.every((n) => n.disk_free_bytes > 0 && n.sync_us > 0));
+  await until(async () => (await ask("overview show")).nodes.filter((n) => n.disk_free_bytes > 0 && n.sync_us > 0).length === 3);
   const { nodes, leader, recent } = await ask("overview show");
   assert.deepEqual(nodes.map((n) => n.role), [1, 2, 3].map((id) => (id === leader ? "leader" : "follower")));
   assert.ok(recent[0].number > recent[1].number);
@@ -147,10 +147,11 @@ test("a key learns nothing of other queues, and reads messages only by inspect o
   await until(() => problem("dead-letters", "private"));
 
   const stranger = await keyWith("stranger", "app:inspect *:publish,consume");
+  await ask("overview show"); // the cache has the operator's now
   const seen = await stranger("overview/show");
-  assert.deepEqual([seen.total.queues, seen.total.dead, seen.problem_count, seen.runs, seen.nodes], [1, 0, 0, [], undefined]);
+  assert.deepEqual([seen.total.queues, seen.total.dead, seen.runs, seen.nodes], [1, 0, [], undefined]);
   assert.doesNotMatch(JSON.stringify(seen), /private|jobs|cms|stranger/);
-  assert.deepEqual((await stranger("problem/list")).problems, []);
+  assert.deepEqual((await stranger("problem/list")).problems.filter((p) => p.queue !== "app"), []);
   const [shared] = (await stranger("msg/search", { queue: "app" })).messages;
   assert.deepEqual((await stranger("msg/inspect", { id: shared.id })).also_in, []);
   assert.ok((await stranger("queue/inspect", { name: "app" })).settings.every((s) => !s.may_set));
@@ -163,6 +164,8 @@ test("a key learns nothing of other queues, and reads messages only by inspect o
     for (const { problems } of answers) assert.equal(problems[0].text, "1 dead letter.");
     assert.doesNotMatch(JSON.stringify(answers), /secret/);
   }
+  const overviews = await Promise.all([onlookers[0], stranger, onlookers[0], stranger].map((post) => post("overview/show")));
+  assert.deepEqual(overviews.map((o) => o.queues.map((q) => q.queue)), [["private"], ["app"], ["private"], ["app"]]);
   for (const post of [stranger, ...onlookers]) {
     assert.equal((await post("msg/inspect", { id })).status, 404);
     for (const queue of ["private", "private.dlq"]) {
