@@ -105,7 +105,7 @@ test("an invitation is signed by an authority of the nodes alone", () => {
 test("a node that joined and was not added yet says what it is", async () => {
   const dir = join(cluster.dir, "node9");
   mkdirSync(dir);
-  const text = readFileSync(join(nodeOf(1).dir, "holdfast.conf"), "utf8").replace(/^(pull|amqp)-.*\n/gm, "");
+  const text = readFileSync(join(nodeOf(1).dir, "holdfast.conf"), "utf8").replace(/^(pull|amqp|admin)-.*\n/gm, "");
   const free = [18, 8, 28].map((i) => Number(text.match(/^client-listen = .*:([0-9]+)$/m)[1]) + i); // those of a ninth node
   const invitation = join(cluster.dir, "nine.json");
   assert.equal(at(1, "cluster", "invite", "9", `127.0.0.1:${free[0]}`, "--ca-cert", join(cluster.dir, "cluster-ca.pem"),
