@@ -127,7 +127,7 @@ test("a node that was away, one whose log was set aside, and a new one have the 
   for (const name of readdirSync(snapshots).filter((n) => n.endsWith(".snap"))) flip(join(snapshots, name), 4200);
   await t.cluster.command("start", String(damaged));
 
-  const text = readFileSync(path("node1", "holdfast.conf"), "utf8").replace(/^(pull|amqp|http)-.*\n/gm, "").replaceAll("/node1/", "/node4/");
+  const text = readFileSync(path("node1", "holdfast.conf"), "utf8").replace(/^(pull|amqp|admin|http)-.*\n/gm, "").replaceAll("/node1/", "/node4/");
   const conf = text.replace(/^node-id = 1$/m, "node-id = 4").replace(/^((?:cluster|client)-(?:listen|advertise) = [\d.]+:)(\d+).*/gm, (_, key, port) => key + (Number(port) + 3));
   const address = conf.match(/^cluster-listen = (.*)$/m)[1];
   mkdirSync(path("node4"));
