@@ -1,0 +1,195 @@
+package holdfast
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"time"
+	"unicode/utf8"
+)
+
+const (
+	alwaysFits, neverFitsAbove = 1024, 1 << 20 // the range of a queue's max-ws-msg-len
+	// InMemory is the Durability that the protocol calls 0.
+	InMemory = -1
+)
+
+// PublishOptions are those of one message. Zero stands for the default.
+type PublishOptions struct {
+	Key         string            `json:"publisherkey,omitempty"`
+	Attributes  map[string]string `json:"attributes,omitempty"`
+	Traceparent string            `json:"-"`
+	DelaySecs   int               `json:"delay,omitempty"`
+	TTLSecs     int               `json:"ttl,omitempty"`
+	Durability  int               `json:"durability"` // InMemory, 1 or 2
+	Priority    int               `json:"priority,omitempty"`
+	DedupID     string            `json:"dedupid,omitempty"`
+	Kind        string            `json:"kind,omitempty"`
+	Topic       string            `json:"topic,omitempty"`
+	Binary      bool              `json:"-"` // also if the body is valid UTF-8
+}
+
+// Result is the outcome of a publish.
+type Result struct {
+	ID  string
+	Err error
+}
+
+type publish struct {
+	ctx       context.Context
+	text      []byte
+	firstSent time.Time
+	result    chan Result
+}
+
+// Publish returns the message's id when the cluster has confirmed it. If ctx ends first, it may be stored or not.
+func (q *Queue) Publish(ctx context.Context, body []byte, options PublishOptions) (string, error) {
+	result := <-q.Submit(ctx, body, options)
+	return result.ID, result.Err
+}
+
+// Submit is Publish, but waits only until fewer than MaxPending messages are unconfirmed.
+func (q *Queue) Submit(ctx context.Context, body []byte, options PublishOptions) <-chan Result {
+	p, result := &publish{ctx: ctx, text: encode(body, options), result: make(chan Result, 1)}, make(chan Result, 1)
+	if len(p.text) > neverFitsAbove {
+		result <- Result{Err: errorf(CodeTooLarge, "the message is longer than 1 MiB")}
+	} else if err := q.offer(ctx, q.room, p); err != nil {
+		result <- Result{Err: err}
+	} else {
+		_ = q.offer(ctx, q.publishes, p) // what stops this also ends the wait below
+		go func() {
+			select {
+			case answer := <-p.result:
+				result <- answer
+			case <-ctx.Done():
+				result <- Result{Err: errorf(CodeTimeout, "publish: %w", ctx.Err())}
+			case <-q.closed.Done():
+				result <- Result{Err: errorf(CodeClosed, "closed before the message was confirmed")}
+			}
+			<-q.room
+		}()
+	}
+	return result
+}
+
+// offer waits for room in the channel.
+func (q *Queue) offer(ctx context.Context, channel chan *publish, p *publish) error {
+	select {
+	case channel <- p:
+		return nil
+	case <-ctx.Done():
+		return errorf(CodeTimeout, "publish: %w", ctx.Err())
+	case <-q.closed.Done():
+		return errorf(CodeClosed, "the queue is closed")
+	}
+}
+
+func encode(body []byte, options PublishOptions) []byte {
+	request := struct {
+		PublishOptions
+		Body any `json:"body"`
+		Type int `json:"type"`
+	}{options, string(body), 1}
+	if options.Binary || !utf8.Valid(body) {
+		request.Body, request.Type = append([]byte{}, body...), 2
+	}
+	if options.Traceparent != "" {
+		request.Attributes = map[string]string{}
+		for name, value := range options.Attributes {
+			request.Attributes[name] = value
+		}
+		request.Attributes["traceparent"] = options.Traceparent
+	}
+	request.Durability = orDefault(options.Durability, 1)
+	if options.Durability == InMemory {
+		request.Durability = 0
+	} else if options.DedupID == "" {
+		id := make([]byte, 16)
+		_, _ = rand.Read(id) // which never fails
+		request.DedupID = hex.EncodeToString(id)
+	}
+	return toJSON(request)
+}
+
+// runPublisher keeps every publish until it is answered, and sends the unanswered ones again after each login.
+func (q *Queue) runPublisher() {
+	for {
+		select {
+		case <-q.closed.Done():
+			return
+		case first := <-q.publishes:
+			l, pending := q.newLink(q.options.OutageTimeout), []*publish{first}
+			var err *Error
+			for err == nil {
+				if _, err = l.connect(q.closed, q.options.Publisher.request("publisher")); err == nil {
+					pending = q.publishOn(l.connection, pending)
+				}
+			}
+			for len(q.publishes) > 0 {
+				pending = append(pending, <-q.publishes)
+			}
+			if q.closed.Err() == nil {
+				fail(pending, 0, err)
+			}
+		}
+	}
+}
+
+// publishOn returns what is unanswered when the connection has ended.
+func (q *Queue) publishOn(c *connection, unsent []*publish) (sent []*publish) {
+	defer c.end()
+	for fitted := alwaysFits; q.closed.Err() == nil; {
+		// The server closes the connection over an oversize message without saying which one it was. So nothing
+		// is sent behind a message that is longer than any that has fitted, until it is answered.
+		isOnTrial := len(sent) > 0 && len(sent[len(sent)-1].text) > fitted
+		if len(unsent) > 0 && !isOnTrial && len(sent) < cap(c.frames) {
+			if unsent[0].maySend(q.options.DedupWindow) {
+				c.send(q.closed, unsent[0].text)
+				sent = append(sent, unsent[0])
+			}
+			unsent = unsent[1:]
+			continue
+		}
+		select {
+		case p := <-q.publishes:
+			unsent = append(unsent, p)
+		case reply := <-c.frames:
+			if reply == nil && c.err.Code == CodeTooLarge && isOnTrial {
+				return fail(append(sent, unsent...), len(sent[len(sent)-1].text), c.err)
+			} else if reply == nil || len(sent) == 0 {
+				return append(sent, unsent...)
+			} else if reply.Code != 0 {
+				sent[0].result <- Result{Err: errorf(reply.Code, "%s", reply.Reason)}
+			} else {
+				sent[0].result <- Result{ID: reply.ID}
+			}
+			if len(sent[0].text) > fitted {
+				fitted = len(sent[0].text)
+			}
+			sent, c.wasAnswered = sent[1:], true
+		case <-q.closed.Done():
+		}
+	}
+	return nil
+}
+
+func (p *publish) maySend(dedupWindow time.Duration) bool {
+	if p.firstSent.IsZero() {
+		p.firstSent = time.Now().Round(0) // the wall clock goes on while the machine sleeps
+	} else if time.Since(p.firstSent) > dedupWindow/10*9 { // it also needs time to arrive
+		p.result <- Result{Err: errorf(CodeUncertain, "it may be stored or not: the outage was longer than the dedup window")}
+		return false
+	}
+	return p.ctx.Err() == nil
+}
+
+func fail(pending []*publish, fromSize int, err *Error) (shorter []*publish) {
+	for _, p := range pending {
+		if len(p.text) >= fromSize {
+			p.result <- Result{Err: err}
+		} else {
+			shorter = append(shorter, p)
+		}
+	}
+	return shorter
+}
