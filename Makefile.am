@@ -94,6 +94,7 @@ list-test-programs:
 	@printf '%s\n' $(check_PROGRAMS)
 
 EXTRA_DIST += .ci .clang-format .gitattributes CHANGELOG.md LICENSE README.md deploy docs man src/net/README.md tests
+EXTRA_DIST += src/client/go src/client/js src/client/python
 
 # Only reads every file, for the warnings of another compiler than the one that builds: `make warnings CC=clang`.
 .PHONY: warnings
