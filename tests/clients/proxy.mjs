@@ -97,8 +97,8 @@ class Line {
   #fromNode({ json }) {
     if (!json.status) this.proxy.events.push({ event: "delivery", id: json.id });
     else if (!this.caught) this.unanswered--;
-    else if (!json.code) this.lostAnswers++;
-    else if (this.caught === "login") this.caught = undefined; // the trap waits for one that succeeds
+    else if (this.caught !== "login" || !json.code) this.lostAnswers++;
+    else this.caught = undefined; // the trap waits for a login that succeeds
     return !this.caught;
   }
 }
@@ -128,7 +128,7 @@ export class Proxy {
     return this.#servers.map((server) => `wss://${this.host ?? "localhost"}:${server.address().port}/`);
   }
 
-  /** The open connection on which requests of this kind have succeeded without the driver's knowing. */
+  /** The open connection on which requests of this kind were answered without the driver's knowing. */
   caught(kind) {
     return this.lines.find(
       (line) => line.caught === kind && line.lostAnswers > 0 && !line.wasHit && line.driver.writable,

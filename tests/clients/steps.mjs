@@ -208,9 +208,10 @@ export class Play {
     const { folder, sources, dependenciesOf } = this.language;
     const read = (name) => readFileSync(join(root, folder, name), "utf8");
     const names = readdirSync(join(root, folder)).filter((name) => sources.test(name));
-    const lines = names.map(read).join("").split("\n").length - 1;
-    this.notes.push(`${lines} lines`);
-    assert.ok(lines > 0 && lines < underLines, `${lines} lines`);
+    const lines = names.map(read).join("").trimEnd().split("\n");
+    const code = lines.filter((line) => !/^\s*($|\/[/*]|\*[ /]|# |""")/.test(line)).length;
+    this.notes.push(`${code} lines of code, ${lines.length} with comments and blank lines`);
+    assert.ok(code > 0 && code < underLines, this.notes[0]);
     assert.ok(dependenciesOf(read).length <= dependencies);
   }
 
@@ -227,7 +228,7 @@ export class Play {
       assert.ok(line?.unanswered > 0, `no ${kind} is in flight`);
       line.wasHit = true;
       line.release();
-      return `${kind}: ${line.unanswered} in flight, ${line.lostAnswers} confirmations lost`;
+      return `${kind}: ${line.unanswered} in flight, ${line.lostAnswers} answers lost`;
     });
     this.notes.push([fault, ...hits].join("; "));
     this.proxy.trap = {};

@@ -65,11 +65,15 @@ try {
     dedupWindow: number("dedup-window"),
     maxPending: number("max-pending"),
   });
+  const cancel = new AbortController();
   await Promise.race([
-    new Promise((resolve) => process.on("SIGTERM", resolve)),
+    new Promise((resolve) => process.on("SIGTERM", args.cancel ? () => cancel.abort() : resolve)),
     job === "publish"
       ? publish(queue)
-      : queue.consume({ capacity: number("capacity"), retryDelay: number("retry-delay") }, handle),
+      : queue.consume(
+          { capacity: number("capacity"), retryDelay: number("retry-delay"), signal: cancel.signal },
+          handle,
+        ),
   ]);
   isStopped = true;
   say("closed", await queue.close().then(() => ({}), failure));
