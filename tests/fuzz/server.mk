@@ -1,10 +1,13 @@
 # The libFuzzer targets of src/server and src/archive. Included only with --enable-fuzz.
-check_PROGRAMS += tests/fuzz/fuzz-archive tests/fuzz/fuzz-backup tests/fuzz/fuzz-command tests/fuzz/fuzz-config
+check_PROGRAMS += tests/fuzz/fuzz-admin tests/fuzz/fuzz-archive tests/fuzz/fuzz-backup tests/fuzz/fuzz-command tests/fuzz/fuzz-config
 
 tests_fuzz_fuzz_backup_SOURCES = tests/fuzz/fuzz_backup.c tests/fuzz/fuzz.h
 tests_fuzz_fuzz_backup_LDADD = $(SERVER_LIBS)
 tests_fuzz_fuzz_backup_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
 
+tests_fuzz_fuzz_admin_SOURCES = tests/fuzz/fuzz_admin.c tests/fuzz/fuzz.h
+tests_fuzz_fuzz_admin_LDADD = $(SERVER_LIBS)
+tests_fuzz_fuzz_admin_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
 tests_fuzz_fuzz_command_SOURCES = tests/fuzz/fuzz_command.c tests/fuzz/fuzz.h
 tests_fuzz_fuzz_command_LDADD = $(SERVER_LIBS)
 tests_fuzz_fuzz_command_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer

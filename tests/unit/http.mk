@@ -4,6 +4,7 @@ tests_unit_test_http_SOURCES = \
 	tests/unit/http/main.c \
 	tests/unit/http/rig.c tests/unit/http/rig.h \
 	tests/unit/http/suites.h \
+	tests/unit/http/test_admin.c \
 	tests/unit/http/test_chunks.c \
 	tests/unit/http/test_date.c \
 	tests/unit/http/test_door.c \
@@ -11,4 +12,4 @@ tests_unit_test_http_SOURCES = \
 	tests/unit/http/test_refusals.c \
 	tests/unit/http/test_server.c \
 	tests/unit/http/test_xml.c
-tests_unit_test_http_LDADD = $(HTTP_LIBS) $(UNIT_LIBS)
+tests_unit_test_http_LDADD = src/admin/libadmin.a $(HTTP_LIBS) $(UNIT_LIBS)

@@ -21,8 +21,9 @@
 #include <assert.h>
 #include <string.h>
 
-#define NOTES_KEPT_BYTES 256
-#define NO_DOOR          HTTP_DOORS
+#define NOTES_KEPT_BYTES    256
+#define STRANGER_UNIT_BYTES 1024 /* of a response count as one more request */
+#define NO_DOOR             HTTP_DOORS
 
 enum conn_state {
     CONN_HEAD,
@@ -156,7 +157,8 @@ refuse(struct http_conn *c,
 static void
 answer_now(struct http_conn *c, struct http_exchange *x, struct http_io *io)
 {
-    if (!c->has_called && ++c->stranger_requests == LIMIT_HTTP_STRANGER_REQUESTS)
+    c->stranger_requests += 1 + (unsigned)(x->response.body.size / STRANGER_UNIT_BYTES);
+    if (!c->has_called && c->stranger_requests >= LIMIT_HTTP_STRANGER_REQUESTS)
         c->framing.keeps_alive = false;
     finish(c, x, io);
     c->door = NO_DOOR;

@@ -8,7 +8,7 @@ export const MIB = 1 << 20;
 export const ATTACK_MS = 4000;
 const MESSAGES = "/queues/target/messages";
 
-const repeated = (bytes, count) => Buffer.concat(Array(count).fill(bytes));
+export const repeated = (bytes, count) => Buffer.concat(Array(count).fill(bytes));
 const longMessage = (t, character = "x") => t.sqs("SendMessage", { MessageBody: character.repeat(MIB) });
 const peek = (t) => smqRequest(t.key, "GET", `${MESSAGES}?peekonly=true&numOfMessages=16`);
 

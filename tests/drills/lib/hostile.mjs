@@ -3,15 +3,17 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { statSync } from "node:fs";
+import { createSecureContext } from "node:tls";
 import { Worker, isMainThread, parentPort, workerData } from "node:worker_threads";
 import { Cluster, sleep } from "../../e2e/lib.mjs";
 import { HttpConnection, outcome, sqsRequest } from "../../e2e/pull.mjs";
 import { watchGrowth } from "../../e2e/usage.mjs";
 import { attacks as pullAttacks } from "./attacks.mjs";
+import { adminAttacks } from "./attacks_admin.mjs";
 import { amqpAttacks } from "./attacks_amqp.mjs";
 import { Peer } from "./frames.mjs";
 
-const attacks = { ...pullAttacks, ...amqpAttacks };
+const attacks = { ...pullAttacks, ...amqpAttacks, ...adminAttacks };
 
 const GROWTH_MIB = 256;
 const LOG_KIB = 64;
@@ -41,6 +43,7 @@ class Trial {
 
   constructor(cluster, leader) {
     this.cluster = cluster;
+    this.trust = createSecureContext({ ca: cluster.ca, ecdhCurve: "X25519" });
     this.key = cluster.info.access_key;
     this.leader = cluster.info.nodes[leader - 1];
     this.followers = cluster.info.nodes.filter((node) => node !== this.leader);
@@ -61,10 +64,15 @@ class Trial {
   /** Connections of the attacker, to the leader and to a follower in turn. isKnown: each has made a signed request. */
   async open(count, { isKnown = false, urls = this.urls } = {}) {
     const first = this.connections.length;
-    for (let i = first; i < first + count; i++) this.connections.push(await HttpConnection.open(urls[i % urls.length], { localAddress: ATTACKER }));
+    for (let i = first; i < first + count; i++) this.connections.push(await HttpConnection.open(urls[i % urls.length], { localAddress: ATTACKER, secureContext: this.trust }));
     const opened = this.connections.slice(first);
     if (isKnown) await Promise.all(opened.map((c) => c.ask(this.sqs("GetQueueAttributes"))));
     return opened;
+  }
+
+  /** The same at the leader's admin port. */
+  openAdmin(count) {
+    return this.open(count, { urls: [this.leader.admin] });
   }
 
   /** The same at the AMQP door that wants no login; nothing is sent yet. */
@@ -102,7 +110,7 @@ async function main(names) {
     const cluster = await Cluster.up();
     const trial = new Trial(cluster, await cluster.waitLeader());
     try {
-      console.log(`ok ${name}: ${await Promise.race([judge(trial, attacks[name]), sleep(CASE_MS).then(() => assert.fail("it did not end"))])}`);
+      console.log(`ok ${name}: ${await Promise.race([judge(trial, attacks[name]), sleep(attacks[name].mostMs ?? CASE_MS).then(() => assert.fail("it did not end"))])}`);
     } catch (error) {
       console.log(`FAIL ${name}: ${error.message}`);
       failed++;

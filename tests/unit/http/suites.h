@@ -4,6 +4,7 @@
 
 #include "tests/unit/wire/help.h"
 
+Suite *suite_admin(void);
 Suite *suite_chunks(void);
 Suite *suite_date(void);
 Suite *suite_door(void);

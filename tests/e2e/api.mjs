@@ -1,0 +1,110 @@
+// A client of the admin port. Every command that it gives, and every answer, is held against openapi.json.
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import https from "node:https";
+import { join } from "node:path";
+import Ajv from "ajv/dist/2020.js";
+import { REPLY_MS, root, until } from "./lib.mjs";
+
+export const description = JSON.parse(readFileSync(join(root, "src/admin/openapi.json"), "utf8"));
+
+// Users must expect new fields. Here, one that is not described is a fault.
+const closed = JSON.parse(JSON.stringify(description), (_, value) => (value?.properties ? { additionalProperties: false, ...value } : value));
+const ajv = new Ajv({ strict: false }).addSchema(closed, "api");
+
+function conforms(pointer, value) {
+  const validate = ajv.getSchema(`api${pointer}/content/application~1json/schema`);
+  assert.ok(validate, `${pointer} is not described`);
+  assert.ok(validate(value), `${pointer}: ${JSON.stringify(validate.errors)} in ${JSON.stringify(value).slice(0, 2000)}`);
+}
+
+export class Api {
+  /** The paths that have answered with 200. */
+  static succeeded = new Set();
+
+  constructor(cluster, nodeId, key = cluster.info.access_key) {
+    Object.assign(this, { cluster, nodeId, key });
+  }
+
+  at(nodeId) {
+    return new Api(this.cluster, nodeId, this.key);
+  }
+
+  /** The same with a new key. */
+  async withKey(name, allow) {
+    return new Api(this.cluster, this.nodeId, await this.ok("key/create", { name, allow }));
+  }
+
+  /** The response, as soon as its head is there. A header that is undefined is left out. */
+  open(method, path, { headers, body } = {}) {
+    const all = Object.entries({ authorization: `Bearer ${this.key.id}:${this.key.secret}`, ...headers }).filter(([, value]) => value !== undefined);
+    const options = { method, path, ca: this.cluster.ca, agent: false, timeout: 3 * REPLY_MS, headers: Object.fromEntries(all) };
+    return new Promise((done, fail) => {
+      const request = https.request(this.cluster.info.nodes[this.nodeId - 1].admin, options, done);
+      request.on("error", fail).on("timeout", () => request.destroy(new Error(`${path} is silent`))).end(body);
+    });
+  }
+
+  async fetch(method, path, options) {
+    const response = await this.open(method, path, options);
+    return { status: response.statusCode, headers: response.headers, body: Buffer.concat(await response.toArray()) };
+  }
+
+  /** name: as "queue/list". Gives { status, json }. */
+  async ask(name, fields = {}, headers = {}) {
+    const { status, body } = await this.fetch("POST", `/v1/${name}`, { headers, body: JSON.stringify(fields) });
+    const json = JSON.parse(body);
+    const operation = `#/paths/~1v1~1${name.replace("/", "~1")}/post`;
+    if (status === 200) {
+      conforms(`${operation}/requestBody`, fields);
+      conforms(`${operation}/responses/200`, json);
+      Api.succeeded.add(`/v1/${name}`);
+    } else {
+      conforms("#/components/responses/Failure", json);
+    }
+    return { status, json };
+  }
+
+  async status(...args) {
+    return (await this.ask(...args)).status;
+  }
+
+  async ok(name, fields) {
+    const { status, json } = await this.ask(name, fields);
+    assert.equal(status, 200, `${name}: ${JSON.stringify(json)}`);
+    return json;
+  }
+
+  /** A request of a queue's administrator that has to succeed. */
+  administer(queue, request) {
+    return this.ok("admin/ask", { queue, request });
+  }
+
+  /** Adds a message, and makes a dead letter of it. Gives its id. */
+  async addDeadLetter(queue) {
+    const { id } = await this.administer(queue, { cmd: "addmsg", body: "dead", durability: 1, publisherkey: "k" });
+    await this.administer(queue, { cmd: "movetodlq", id });
+    return id;
+  }
+
+  /** A stream of events. next(test) waits for the first one that passes, and forgets those before it. */
+  async watch(path = "", headers = {}) {
+    const response = await this.open("GET", `/v1/watch${path}`, { headers });
+    const events = [];
+    let rest = "";
+    response.setEncoding("utf8").on("error", () => {}).on("data", (text) => {
+      const blocks = (rest + text).split("\n\n");
+      rest = blocks.pop();
+      for (const block of blocks.filter((b) => b !== ":")) {
+        const { id, event, data } = Object.fromEntries(block.split("\n").map((line) => /^(\w+): (.*)$/s.exec(line).slice(1)));
+        events.push({ id, event, data: JSON.parse(data) });
+      }
+    });
+    if (response.statusCode === 200) Api.succeeded.add(`/v1/watch${path}`);
+    return {
+      response,
+      next: (test = () => true) => until(() => events.splice(0, events.findIndex(test) + 1).pop()),
+      close: () => response.destroy(),
+    };
+  }
+}

@@ -1,0 +1,102 @@
+// openapi.json against the server: it has every command, and each is given here once. api.mjs checks requests and answers.
+import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
+import { after, before, test } from "node:test";
+import { Validator } from "@seriousme/openapi-schema-validator";
+import { Api, description } from "./api.mjs";
+import { Cluster, until } from "./lib.mjs";
+
+let cluster;
+let api;
+
+before(async () => {
+  cluster = await Cluster.up();
+  api = new Api(cluster, (await cluster.waitLeader()) % 3 + 1);
+});
+after(() => cluster.down());
+
+test("it is valid OpenAPI, and is served without a key", async () => {
+  const served = JSON.parse((await api.fetch("GET", "/v1/openapi.json", { headers: { authorization: undefined } })).body);
+  assert.deepEqual(served, description);
+  assert.deepEqual(await new Validator().validate(served), { valid: true });
+});
+
+test("it has every command of the node, with every option", async () => {
+  for (const usage of (await api.ok("command/list")).commands) {
+    const [noun, verb] = usage.split(" ");
+    if (noun === "backup") continue; // by /v1/control
+    const operation = description.paths[`/v1/${noun}/${verb}`]?.post;
+    assert.ok(operation, usage);
+    const { properties } = operation.requestBody.content["application/json"].schema;
+    for (const [, option] of usage.matchAll(/--([a-z-]+)/g)) assert.ok(option in properties, `${usage}: ${option}`);
+  }
+});
+
+test("queues, messages and sessions", async () => {
+  const queue = "demo";
+  await api.ok("queue/create", { name: "other", tier: "dev", settings: { "max-messages": 100 } });
+  await api.ok("queue/set", { name: "other", settings: { "max-messages": 50, "dead-letters-to": queue } });
+  const id = await api.addDeadLetter(queue);
+  await api.ok("msg/history", { queue, id });
+  await api.ok("msg/inspect", { id });
+  await api.ok("msg/search", { queue, state: "dead" });
+  await api.ok("dlq/redrive", { queue, id });
+  await api.addDeadLetter(queue);
+  const subscriber = await cluster.subscriber(1);
+  await subscriber.message();
+  await api.ok("queue/inspect", { name: queue });
+  await until(async () => (await api.ok("problem/list")).problems.length > 0);
+  assert.equal((await api.ok("dlq/purge", { queue, "dry-run": true })).purged, 1);
+  await api.ok("dlq/redrive", { queue, count: 1, filter: "reason=moved" });
+  await api.ok("session/end", { queue, id: (await api.ok("session/list", { queue })).sessions[0].session });
+  await subscriber.closed;
+  for (let i = 0; i < 40; i++) await api.administer(queue, { cmd: "addmsg", body: "slowly", durability: 1 });
+  const { run } = await api.ok("msg/move", { queue, to: "other", rate: 1 });
+  await api.ok("run/cancel", { id: run });
+  await api.ok("run/show", { id: run });
+  for (const name of ["run/list", "queue/list", "login/list", "overview/show"]) await api.ok(name);
+  await api.ok("msg/purge", { queue, all: true });
+  await api.ok("login/rotate", { queue: "other", role: "admin", keep: 10 });
+  await api.ok("queue/show", { name: "other" });
+  await api.ok("queue/delete", { name: "other" });
+});
+
+test("topics, replays and archives", async () => {
+  await api.ok("topic/create", { name: "news" });
+  await api.ok("topic/set", { name: "news", settings: { "archive-days": 2 } });
+  for (let i = 0; i < 40; i++) await api.administer("news", { cmd: "addmsg", body: "story", durability: 1, publisherkey: "k", kind: "a", topic: "b/c" });
+  await api.ok("subscription/create", { name: "cms", topic: "news", kinds: "a" });
+  await api.ok("subscription/set", { name: "cms", prefix: "b" });
+  const from = new Date((await api.ok("topic/show", { name: "news" })).archive_since_ms).toISOString();
+  const { run } = await api.ok("replay/start", { subscription: "cms", from, key: "k", rate: 1 });
+  await api.ok("replay/show", { id: run });
+  await api.ok("replay/cancel", { id: run });
+  await api.ok("topic/inspect", { name: "news" });
+  for (const name of ["replay/list", "topic/list", "subscription/list", "archive/status", "archive/verify"]) await api.ok(name);
+  await api.ok("archive/find", { name: "news", count: 1 });
+  await api.ok("archive/drop", { file: readdirSync(`${cluster.info.nodes[api.nodeId - 1].dir}/data/archive`)[0], "dry-run": true });
+  for (const name of ["news", "cms", "cms.dlq"]) await api.ok("queue/show", { name });
+  for (const verb of ["pause", "resume", "show", "delete"]) await api.ok(`subscription/${verb}`, { name: "cms" });
+  await api.ok("topic/delete", { name: "news" });
+});
+
+test("keys, events and the cluster", async () => {
+  await api.ok("key/create", { name: "anna", allow: "*:inspect" });
+  await api.ok("key/rotate", { name: "anna", keep: 60 });
+  for (const name of ["key/list", "key/self"]) await api.ok(name);
+  await api.ok("key/delete", { name: "anna" });
+  await api.ok("admin/events", { request: { cmd: "audit" } });
+  for (const path of ["", "/audit", "/notices"]) (await api.watch(path)).close();
+  for (const id of [1, 2, 3]) await api.at(id).ok("cluster/status");
+  await api.ok("node/health");
+  for (const verb of ["leader", "digest", "members"]) await api.ok(`cluster/${verb}`);
+  await api.ok("cluster/level", { level: (await api.ok("cluster/level")).level });
+  await api.ok("cluster/invite", { id: 4, address: "127.0.0.1:1" });
+  await api.ok("cluster/add", { id: 4, address: "127.0.0.1:1", "stand-by": true });
+  await until(async () => (await api.ok("cluster/remove", { id: 4 })).done);
+  await api.ok("cluster/step-down", { to: api.nodeId });
+});
+
+test("nothing is described that was not seen to work", () => {
+  assert.deepEqual(Object.keys(description.paths).filter((path) => !Api.succeeded.has(path)), ["/v1/control"]); // admin_port.test.mjs has it
+});
