@@ -212,7 +212,7 @@ sim_client_event(struct sim *s, struct sim_event *e)
             wake(s, c);
         return;
     }
-    uint64_t number = e->type == EVENT_PARCEL ? e->number >> 4 : e->number;
+    uint64_t number = e->type == EVENT_PARCEL ? e->number >> 5 : e->number;
     struct sim_conn *conn = sim_conn_find(s, number);
     if (e->type == EVENT_PARCEL) {
         bool is_there = sim_conn_arrive(conn, e->object);

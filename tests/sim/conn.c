@@ -90,7 +90,7 @@ push_up(struct sim *s, const struct sim_conn *c, uint64_t at_us, struct parcel *
              &(struct sim_event){.type = EVENT_REQUEST,
                                  .target = c->node,
                                  .incarnation = s->nodes[c->node].incarnation,
-                                 .number = c->number << 4 | (uint64_t)parcel->kind,
+                                 .number = c->number << 5 | (uint64_t)parcel->kind,
                                  .object = parcel});
 }
 
@@ -303,7 +303,7 @@ sim_conns_deliver(struct sim *s, struct sim_node *n, struct parcel *parcel)
         sim_push(s, later(&c->down_free_us, s->now_us + way),
                  &(struct sim_event){.type = EVENT_PARCEL,
                                      .target = c->client,
-                                     .number = c->number << 4 | (uint64_t)parcel->kind,
+                                     .number = c->number << 5 | (uint64_t)parcel->kind,
                                      .object = parcel});
     } else {
         parcel_free(parcel);
