@@ -8,6 +8,7 @@
 
 #define ANSWER_MS     1000
 #define ASKS          3     /* without an answer; then the next peer */
+#define SILENT_MS     60000 /* for so long the silent one is then asked last */
 #define PIECE_MS      3     /* between two pieces that nobody waits for */
 #define ROUND_MS      1000  /* between two rounds through what is missing */
 #define LOST_ROUND_MS 10000 /* when all of that is lost */
@@ -69,12 +70,12 @@ fetch_later(struct keeper *k, struct kept_segment *s)
         k->fetch.segment = NULL;
 }
 
-/* No peer is left to ask. */
+/* No peer is left to ask. What is owed is not lost: the log has it. */
 static void
 give_up(struct keeper *k)
 {
     struct kept_segment *s = k->fetch.segment;
-    if (k->fetch.may_exist) {
+    if (k->fetch.may_exist || s->is_owed) {
         s->refused_ms = 0;
     } else if (s->refused_ms == 0) {
         s->refused_ms = k->now_ms;
@@ -144,6 +145,16 @@ fetch_receive(struct keeper *k, uint64_t peer, struct slice body)
 }
 
 static void
+ask_last(struct archive_view *view, uint64_t peer)
+{
+    for (uint32_t i = view->peer_count; i-- > 1;)
+        if (view->peers[i] == peer) {
+            view->peers[i] = view->peers[i - 1];
+            view->peers[i - 1] = peer;
+        }
+}
+
+static void
 begin(struct keeper *k, struct kept_segment *s)
 {
     uint64_t needed_bytes = s->end > s->file_bytes ? s->end - s->file_bytes : 0;
@@ -158,6 +169,8 @@ begin(struct keeper *k, struct kept_segment *s)
                               .listed = s->listed,
                               .view = k->view,
                               .may_exist = !k->view.has_all_peers};
+    if (k->now_ms < k->silent_until_ms)
+        ask_last(&k->fetch.view, k->silent_peer);
     if (k->view.peer_count == 0)
         give_up(k);
 }
@@ -169,6 +182,8 @@ ask(struct keeper *k)
     if (k->now_ms < f->ask_at_ms)
         return f->ask_at_ms;
     if (f->asks++ == ASKS) {
+        k->silent_peer = f->view.peers[f->view.peer_count - 1];
+        k->silent_until_ms = k->now_ms + SILENT_MS;
         next_peer(k, true);
         return k->now_ms;
     }

@@ -60,6 +60,9 @@ struct keeper {
     struct list syncing;
     struct archive_job *sync; /* that waits for those, or NULL */
     uint64_t owed_count;
+    struct list retries; /* writes that have failed */
+    size_t retry_bytes;  /* of memory */
+    uint64_t retry_at_ms;
     /* check.c */
     struct list suspects;
     struct segment_name scrubbed; /* the last one of this round */
@@ -70,6 +73,8 @@ struct keeper {
     struct list to_fetch; /* in this round */
     struct list tried;    /* for the next */
     uint64_t tried_ms;    /* when the last one came to those */
+    uint64_t silent_peer; /* is asked last, for a while */
+    uint64_t silent_until_ms;
     /* room.c */
     struct archive_room room; /* as it was seen, and what the keeper has done since */
     uint64_t room_at_ms;      /* when it is looked at next */
@@ -113,6 +118,8 @@ void write_sync_soon(struct keeper *k, struct kept_segment *s);
 void write_set_owed(struct keeper *k, struct kept_segment *s, bool is_owed);
 void write_begin_sync(struct keeper *k, struct archive_job *job);
 uint64_t write_sync_step(struct keeper *k);
+uint64_t write_retry_step(struct keeper *k);
+void write_fini(struct keeper *k);
 
 /* check.c */
 bool check_file(struct keeper *k, const struct listed_segment *listed);

@@ -70,6 +70,8 @@ struct archive_status {
     uint64_t fetched_bytes_total;
     uint64_t damaged_total; /* files with a wrong checksum */
     uint64_t evicted_total; /* files removed for room */
+    bool
+        is_failing; /* the log has bytes that could not be stored, though there was room */
 };
 
 enum archive_job_kind {

@@ -12,6 +12,7 @@ keeper_new(const struct archive_files *files, const struct keeper_callbacks *cal
     k->callbacks = *callbacks;
     list_init(&k->unsynced);
     list_init(&k->syncing);
+    list_init(&k->retries);
     list_init(&k->suspects);
     list_init(&k->to_fetch);
     list_init(&k->tried);
@@ -26,8 +27,7 @@ keeper_free(struct keeper *k)
         return;
     while (k->segments.count > 0)
         segment_free(k, segment_of(tree_first(&k->segments)));
-    archive_job_free(k->sync);
-    bytes_fini(&k->gathered);
+    write_fini(k);
     mem_free(k);
 }
 
@@ -53,6 +53,7 @@ look(struct keeper *k, const struct archive_view *view, struct archive_status *s
     status->report.suspect = k->counts[SEGMENT_SUSPECT];
     status->report.missing = k->counts[SEGMENT_MISSING];
     status->report.lost = k->counts[SEGMENT_LOST];
+    status->is_failing = k->owed_count > 0;
     name_lost(k, status);
 }
 
@@ -99,8 +100,8 @@ keeper_handle(struct keeper *k, struct archive_job *job, uint64_t now_ms)
 uint64_t
 keeper_step(struct keeper *k, uint64_t now_ms)
 {
-    static uint64_t (*const steps[])(struct keeper * k) = {room_step, write_sync_step,
-                                                           fetch_step, check_step};
+    static uint64_t (*const steps[])(struct keeper * k) = {
+        room_step, write_retry_step, write_sync_step, fetch_step, check_step};
     uint64_t next_ms = KEEPER_NEVER;
     k->now_ms = now_ms;
     /* The most urgent first: one that has more to do now keeps the others waiting. */

@@ -49,11 +49,21 @@ room_for_archives(const struct keeper *k)
     return all > margin_bytes(k) ? all - margin_bytes(k) : 0;
 }
 
-/* What the broker reads goes last. */
+/* What the broker reads goes last, in the order of its reads. */
 static uint64_t
 worth(const struct keeper *k, const struct kept_segment *s)
 {
-    return s->listed.last_ms | (uint64_t)(k->now_ms < s->wanted_until_ms) << 63;
+    return k->now_ms < s->wanted_until_ms ? s->wanted_until_ms | UINT64_C(1) << 63
+                                          : s->listed.last_ms;
+}
+
+/* An eighth of the margin is lent to what the broker reads: else a leader without room would
+ * remove each piece as it is fetched, and no subscription would catch up. */
+static bool
+may_stay(const struct keeper *k, const struct kept_segment *s)
+{
+    return k->now_ms < s->wanted_until_ms &&
+           k->status.report.file_bytes <= margin_bytes(k) / 8;
 }
 
 uint64_t
@@ -66,7 +76,7 @@ room_evict(struct keeper *k, const struct kept_segment *spared)
             (oldest == NULL || worth(k, s) < worth(k, oldest)))
             oldest = s;
     }
-    if (oldest == NULL)
+    if (oldest == NULL || may_stay(k, oldest))
         return 0;
     uint64_t size = oldest->file_bytes;
     segment_cut(k, oldest, 0);

@@ -6,7 +6,8 @@
 
 #include <string.h>
 
-#define SYNC_RETRY_MS       1000
+#define RETRY_MS            1000
+#define RETRY_MOST_BYTES    (32u << 20)
 #define GATHERED_KEEP_BYTES (2u << 20)
 
 /* What a job has for a segment: bytes that follow each other there. */
@@ -19,6 +20,25 @@ struct gather {
     size_t count;
     size_t capacity;
 };
+
+/* A write that has failed. The cause may pass, as a lack of descriptors does, and may have
+ * struck all nodes: then there is nobody to fetch these bytes from. */
+struct retry {
+    struct list_node in_retries;
+    struct segment_name name;
+    uint32_t offset;
+    size_t size_bytes;
+    uint8_t data[];
+};
+
+void
+write_fini(struct keeper *k)
+{
+    LIST_FOREACH_SAFE (node, &k->retries)
+        mem_free(CONTAINER_OF(node, struct retry, in_retries));
+    archive_job_free(k->sync);
+    bytes_fini(&k->gathered);
+}
 
 void
 write_sync_soon(struct keeper *k, struct kept_segment *s)
@@ -81,13 +101,52 @@ write_bytes(struct keeper *k,
 }
 
 /* A full disk needs the snapshot that lets go of the log. After any other failure the
- * log is kept, and the next start writes the bytes again. */
+ * log is kept: what neither a retry nor a fetch brings, the next start writes again. */
 static void
 note_failure(struct keeper *k, struct kept_segment *s, enum status why)
 {
     segment_doubt(k, s, s->end);
     if (why != ST_FULL)
         write_set_owed(k, s, true);
+}
+
+static void
+retry_later(struct keeper *k,
+            struct segment_name name,
+            uint32_t offset,
+            struct slice bytes)
+{
+    size_t size = sizeof(struct retry) + bytes.size;
+    if (k->retry_bytes + size > RETRY_MOST_BYTES)
+        return;
+    struct retry *retry = mem_alloc(size);
+    *retry = (struct retry){.name = name, .offset = offset, .size_bytes = bytes.size};
+    memcpy(retry->data, bytes.data, bytes.size);
+    list_push_back(&k->retries, &retry->in_retries);
+    k->retry_bytes += size;
+}
+
+/* The segment stays owed until the next check finds it whole. */
+uint64_t
+write_retry_step(struct keeper *k)
+{
+    if (list_is_empty(&k->retries))
+        return KEEPER_NEVER;
+    if (k->now_ms < k->retry_at_ms)
+        return k->retry_at_ms;
+    struct list_node *node = list_pop_front(&k->retries);
+    struct retry *retry = CONTAINER_OF(node, struct retry, in_retries);
+    struct kept_segment *s = segment_find(k, retry->name);
+    if (s != NULL && s->is_owed &&
+        write_bytes(k, s, retry->offset, slice_of(retry->data, retry->size_bytes),
+                    &k->status.written_bytes_total) != ST_OK) {
+        list_push_back(&k->retries, node);
+        k->retry_at_ms = k->now_ms + RETRY_MS;
+        return k->retry_at_ms;
+    }
+    k->retry_bytes -= sizeof *retry + retry->size_bytes;
+    mem_free(retry);
+    return k->now_ms;
 }
 
 static void
@@ -108,6 +167,8 @@ append(struct keeper *k, struct kept_segment *s, uint32_t offset, struct slice b
     }
     if (st != ST_OK)
         note_failure(k, s, st);
+    if (st == ST_IO)
+        retry_later(k, s->listed.name, offset, bytes);
 }
 
 static void
@@ -231,7 +292,7 @@ write_sync_step(struct keeper *k)
         return KEEPER_NEVER;
     bool is_durable = k->owed_count == 0 && k->files.sync_names(k->files.ctx) == ST_OK;
     if (!is_durable && room_has(k, 0))
-        return k->now_ms + SYNC_RETRY_MS;
+        return k->now_ms + RETRY_MS;
     k->callbacks.give_cb(k->callbacks.ctx, k->sync);
     k->sync = NULL;
     return KEEPER_NEVER;

@@ -117,7 +117,13 @@ status_cb(void *ctx, struct command *command, const struct archive_listing *list
     for (size_t i = 0; i < status->report.lost && i < ARCHIVE_LOST_NAMES; i++)
         put_lost(command, &w, status->lost[i]);
     json_array_end(&w);
+    json_put_bool(&w, "failing", status->is_failing);
     json_object_end(&w);
+    if (status->is_failing)
+        bytes_put_text(
+            text,
+            "This node could not write to its archives: see archive.failed in its log. "
+            "Remove the cause, and restart it if this line stays.\n");
     if (status->report.lost > 0)
         bytes_printf(
             text,

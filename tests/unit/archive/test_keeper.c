@@ -325,6 +325,47 @@ START_TEST(a_full_disk_holds_back_no_snapshot)
 }
 END_TEST
 
+START_TEST(a_write_that_failed_on_every_node_is_not_lost_and_is_tried_again)
+{
+    a->files.fails_writes = b->files.fails_writes = c->files.fails_writes = true;
+    publish(4);
+    kept_sync(a);
+    keepers_run(&t, 5000);
+    ck_assert_uint_eq(a->status.report.lost, 0);
+    a->files.fails_writes = false;
+    keepers_run(&t, 3000);
+    ck_assert(a->has_synced);
+    memfiles_power_cut(&a->files, 1);
+    assert_whole(a);
+}
+END_TEST
+
+START_TEST(a_leader_without_room_for_archives_keeps_the_segment_that_it_replays)
+{
+    a->files.total_bytes = 12000000;
+    a->files.other_bytes = 9500000;
+    keepers_run(&t, 1000);
+    for (uint32_t i = OPEN; i-- > 0;) {
+        ck_assert_ptr_null(kept_read(a, segment(i), 0, false));
+        keepers_run(&t, 200);
+        ck_assert_ptr_nonnull(kept_read(a, segment(i), 0, false));
+        ck_assert_uint_eq(a->status.report.file_bytes, segment(i).size_bytes);
+        keepers_run(&t, 1);
+    }
+    keepers_run(&t, 11000);
+    ck_assert_uint_eq(a->status.report.file_bytes, 0);
+}
+END_TEST
+
+START_TEST(a_silent_peer_is_not_waited_for_at_every_segment)
+{
+    c->is_deaf = true;
+    start_blank(a);
+    keepers_run(&t, 4000);
+    assert_whole(a);
+}
+END_TEST
+
 Suite *
 keeper_suite(void)
 {
@@ -353,6 +394,11 @@ keeper_suite(void)
     tcase_add_test(tc, a_full_disk_holds_back_no_snapshot);
     tcase_add_test(tc,
                    a_body_that_is_damaged_in_a_salvaged_log_stays_good_in_the_archive);
+    tcase_add_test(tc,
+                   a_write_that_failed_on_every_node_is_not_lost_and_is_tried_again);
+    tcase_add_test(
+        tc, a_leader_without_room_for_archives_keeps_the_segment_that_it_replays);
+    tcase_add_test(tc, a_silent_peer_is_not_waited_for_at_every_segment);
     suite_add_tcase(suite, tc);
     return suite;
 }
