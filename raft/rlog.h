@@ -225,6 +225,8 @@ bool rlog_is_full(const struct rlog *r); /* this node's own disk */
 /* How long it was at one write or sync when that was a second or more, lately; else 0.
  */
 uint64_t rlog_slow_ms(const struct rlog *r);
+/* The disk counts as slow because of a write of the caller's, which has taken so long. */
+void rlog_note_slow(struct rlog *r, uint64_t busy_ms);
 /* Leader: may the log grow? Every answer of a follower says whether its disk is full.
  * False when a voter is known to be full and those that are connected and not full are
  * no majority: then only what makes room should be submitted. */

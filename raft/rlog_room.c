@@ -9,6 +9,13 @@
 #define ROUNDS       3
 
 void
+rlog_note_slow(struct rlog *r, uint64_t busy_ms)
+{
+    r->slow_until_ms = r->now_ms + SLOW_HOLD_MS;
+    r->slow_ms = busy_ms;
+}
+
+void
 rlog_look_at_disk(struct rlog *r)
 {
     struct rlog_disk_health health = {0};
@@ -17,10 +24,8 @@ rlog_look_at_disk(struct rlog *r)
     r->looked_ms = r->now_ms;
     r->disk->ops->health(r->disk->ctx, &health);
     r->is_full = health.is_full;
-    if (health.busy_ms >= SLOW_MS) {
-        r->slow_until_ms = r->now_ms + SLOW_HOLD_MS;
-        r->slow_ms = health.busy_ms;
-    }
+    if (health.busy_ms >= SLOW_MS)
+        rlog_note_slow(r, health.busy_ms);
     if (!r->is_full && !rlog_is_slow(r))
         r->ill_since_ms = 0;
     else if (r->ill_since_ms == 0)

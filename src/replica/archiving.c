@@ -15,7 +15,8 @@
 #define ENTRY_BYTES   128 /* of memory, beside its payload */
 #define LOOK_MS       500
 #define REPORT_MS     3000
-#define FRAMES        32 /* wait for the keeper at most; who sent more asks again */
+#define STALLED_MS    5000 /* above REPORT_MS: no peer relies on a node that is stalled */
+#define FRAMES        32   /* wait for the keeper at most; who sent more asks again */
 
 static void
 post_write(struct archiving *a)
@@ -63,6 +64,8 @@ take_look(struct replica *r, const struct archive_job *job)
     struct blob *body = archive_frame_encode(&frame);
     r->archiving.looked = job->number;
     r->archiving.status = job->look.status;
+    if (!job->look.status.is_failing)
+        r->archiving.awaited_ms = 0;
     for (uint32_t i = 0; i < job->look.view.peer_count; i++)
         send_frame(r, job->look.view.peers[i], body);
     blob_put(body);
@@ -124,6 +127,9 @@ archiving_applied(struct replica *r, const struct rlog_entry *entry)
     struct archiving *a = &r->archiving;
     if (!activate(r) || !r->state->has_had_topic || entry->type != RLOG_COMMAND)
         return;
+    if (a->relies_on_peers && r->phase == PHASE_FOLLOWING &&
+        a->waiting_bytes >= ARCHIVING_BUSY_BYTES)
+        return;
     if (a->write == NULL) {
         a->write = archive_job_new(ARCHIVE_WRITE);
         a->write->write.entries =
@@ -149,6 +155,12 @@ archiving_sync(struct replica *r)
     struct archive_job *job = archive_job_new(ARCHIVE_SYNC);
     job->number = ++a->syncs;
     post(a, job);
+}
+
+bool
+archiving_is_safe(const struct replica *r)
+{
+    return r->archiving.synced == r->archiving.syncs || r->archiving.relies_on_peers;
 }
 
 /* --- the catalogue --- */
@@ -222,7 +234,42 @@ take_report(struct replica *r, uint64_t peer, const struct archive_report *repor
     for (size_t i = 1; i < RLOG_MEMBERS_MAX && place->id != peer; i++)
         if (peers[i].id == peer || peers[i].until_ms < place->until_ms)
             place = &peers[i];
-    *place = (struct archiving_peer){peer, r->now_ms + REPORT_MS, *report};
+    uint64_t whole_ms = place->whole_ms;
+    if (report->suspect > 0 || report->missing > 0 || report->lost > 0)
+        whole_ms = 0;
+    else if (whole_ms == 0 || place->id != peer || r->now_ms >= place->until_ms)
+        whole_ms = r->now_ms;
+    *place = (struct archiving_peer){peer, r->now_ms + REPORT_MS, whole_ms, *report};
+}
+
+/* NULL: it has told nothing lately. */
+static const struct archiving_peer *
+find_peer(const struct replica *r, uint64_t node)
+{
+    const struct archiving_peer *peers = r->archiving.peers;
+    for (size_t i = 0; i < RLOG_MEMBERS_MAX; i++)
+        if (peers[i].id == node && r->now_ms < peers[i].until_ms)
+            return &peers[i];
+    return NULL;
+}
+
+/* Without this node, and for so long that what has struck it would have shown on them. */
+static bool
+is_majority_whole(const struct replica *r)
+{
+    struct rlog_members members;
+    uint32_t voters = 0;
+    uint32_t whole = 0;
+    rlog_get_members(r->rlog, &members);
+    for (uint32_t i = 0; i < members.count; i++) {
+        const struct archiving_peer *peer = find_peer(r, members.members[i].id);
+        if (!members.members[i].is_voter)
+            continue;
+        voters++;
+        whole += peer != NULL && peer->whole_ms != 0 &&
+                 r->now_ms >= peer->whole_ms + STALLED_MS;
+    }
+    return whole > voters / 2;
 }
 
 enum status
@@ -250,10 +297,8 @@ archiving_report(const struct replica *r, uint64_t node)
     const struct archiving *a = &r->archiving;
     if (node == r->id)
         return a->looked > 0 ? &a->status.report : NULL;
-    for (size_t i = 0; i < RLOG_MEMBERS_MAX; i++)
-        if (a->peers[i].id == node && r->now_ms < a->peers[i].until_ms)
-            return &a->peers[i].report;
-    return NULL;
+    const struct archiving_peer *peer = find_peer(r, node);
+    return peer == NULL ? NULL : &peer->report;
 }
 
 static bool
@@ -277,7 +322,9 @@ archiving_needs(const struct replica *r, uint64_t node)
     return node != r->id && may_lack(r, r->id);
 }
 
-/* The most that a majority of the voters can keep. One that is silent may have any room. */
+/* The most that a majority of the voters can keep. One that is silent may have any room. So
+ * may one that has room for another segment: its files may be away only for now, on a file
+ * system that is not mounted, and nothing that is dropped comes back. */
 static uint64_t
 majority_room(const struct replica *r)
 {
@@ -288,7 +335,9 @@ majority_room(const struct replica *r)
     for (uint32_t i = 0; i < members.count; i++) {
         const struct archive_report *report =
             archiving_report(r, members.members[i].id);
-        uint64_t room = report == NULL ? UINT64_MAX : report->room_bytes;
+        bool is_full = report != NULL &&
+                       report->room_bytes < report->file_bytes + ARCHIVE_SEGMENT_BYTES;
+        uint64_t room = is_full ? report->room_bytes : UINT64_MAX;
         if (!members.members[i].is_voter)
             continue;
         uint32_t at = count++;
@@ -351,11 +400,24 @@ archiving_look(struct replica *r)
     return a->looks;
 }
 
+static void
+watch_keeper(struct replica *r)
+{
+    struct archiving *a = &r->archiving;
+    if (a->awaited_ms == 0 && (a->looked < a->looks || a->status.is_failing))
+        a->awaited_ms = r->now_ms;
+    bool is_stalled = a->awaited_ms != 0 && r->now_ms >= a->awaited_ms + STALLED_MS;
+    if (is_stalled)
+        rlog_note_slow(r->rlog, r->now_ms - a->awaited_ms);
+    a->relies_on_peers = is_stalled && is_majority_whole(r);
+}
+
 void
 archiving_begin_turn(struct replica *r)
 {
     struct archiving *a = &r->archiving;
     take_jobs(r, false);
+    watch_keeper(r);
     if (a->listing != NULL)
         go_on_listing(r);
     if (a->write != NULL && r->now_ms >= a->write_at_ms)

@@ -6,6 +6,11 @@
  * takes no requests; beyond ARCHIVING_MOST_BYTES the core thread stands still, which only
  * the replay of a long log or a disk that hangs can bring about.
  *
+ * A keeper that has not answered or not stored for some seconds is stalled. The node's disk
+ * then counts as slow, so a leader hands over. While a majority of the voters have whole
+ * archives, the node relies on those: it finishes snapshots without its keeper, and as a follower
+ * it passes over the entries beyond ARCHIVING_BUSY_BYTES. The keeper fetches them later.
+ *
  * Nothing of this runs before there is a topic or an archive file. Core thread. */
 #ifndef HF_REPLICA_ARCHIVING_H
 #define HF_REPLICA_ARCHIVING_H
@@ -48,11 +53,15 @@ struct archiving {
     uint64_t looks;
     uint64_t looked;
     uint64_t look_at_ms;
+    uint64_t awaited_ms; /* since when no look has come back with good news; or 0 */
+    bool relies_on_peers;
     bool is_current; /* struct archive_view */
     struct archive_status status;
     struct archiving_peer {
         uint64_t id;
         uint64_t until_ms; /* the report counts so long */
+        uint64_t
+            whole_ms; /* since when it has reported whole archives without a pause; or 0 */
         struct archive_report report;
     } peers[RLOG_MEMBERS_MAX];
     uint64_t shed_bytes;
@@ -75,7 +84,8 @@ archiving_receive(struct replica *r, uint64_t peer, struct blob *body) MUST_USE;
 void archiving_begin_turn(struct replica *r);
 void archiving_watch(struct replica *r);
 void archiving_end_turn(struct replica *r);
-/* For a snapshot that begins. It may be finished when synced has reached syncs. */
+/* For a snapshot that begins. It may be finished when the archives are safe. */
 void archiving_sync(struct replica *r);
+bool archiving_is_safe(const struct replica *r);
 
 #endif

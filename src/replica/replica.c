@@ -343,7 +343,8 @@ bool
 replica_takes_requests(const struct replica *r)
 {
     return !r->imaging.is_wanted && !r->has_waiting && !replica_is_handing_over(r) &&
-           r->archiving.waiting_bytes < ARCHIVING_BUSY_BYTES &&
+           (r->phase != PHASE_LEADING ||
+            r->archiving.waiting_bytes < ARCHIVING_BUSY_BYTES) &&
            broker_open_bytes(r->broker) < LIMIT_ENTRY_BYTES;
 }
 
@@ -416,7 +417,7 @@ replica_end_turn(struct replica *r, uint64_t now_ms)
     try_epoch(r);
     replica_go_on_restoring(r);
     try_begin_image(r);
-    bool is_archived = r->archiving.synced == r->archiving.syncs; /* P5, TRIM */
+    bool is_archived = archiving_is_safe(r); /* P5, TRIM */
     if (imaging_go_on(&r->imaging, r->rlog, is_archived))
         replica_event(r, "snapshot.encoded", r->imaging.index);
     if (r->archiving.is_active)

@@ -31,7 +31,7 @@
  *  P4 An image is begun only when nothing is submitted or open: the state is what is
  *     committed.
  *  P5 A snapshot is finished, and so the log trimmed, only when the archives have synced
- *     all entries up to it. */
+ *     all entries up to it, or are stalled here and whole on a majority (archiving.h). */
 #ifndef HF_REPLICA_REPLICA_H
 #define HF_REPLICA_REPLICA_H
 

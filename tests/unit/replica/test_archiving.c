@@ -44,7 +44,8 @@ static struct mail *
 take(void *ctx, bool is_waiting)
 {
     struct worker *w = ctx;
-    if (w->is_stuck && !is_waiting)
+    ck_assert_msg(!is_waiting, "the core stands still");
+    if (w->is_stuck)
         return NULL;
     for (struct mail *m = mailbox_take(&w->jobs), *next; m != NULL; m = next) {
         next = m->next;
@@ -237,6 +238,84 @@ START_TEST(a_frame_that_is_none_is_refused)
 }
 END_TEST
 
+START_TEST(a_leader_whose_archive_hangs_or_fails_hands_over_and_takes_snapshots)
+{
+    bool *is_broken = _i == 0 ? &leaders->is_stuck : &leaders->files.fails_writes;
+    *is_broken = true;
+    publish(3);
+    three_run(&t, 200);
+    replica_want_image(leader->replica, 1);
+    three_run(&t, 15000);
+    ck_assert_ptr_ne(three_leader(&t), leader);
+    ck_assert_uint_gt(snapshot_index(), 0);
+    *is_broken = false;
+    three_run(&t, 5000);
+    assert_all_whole();
+}
+END_TEST
+
+START_TEST(the_log_is_kept_while_no_majority_has_the_archives)
+{
+    struct worker *second = &workers[leader->id % NODES];
+    leaders->files.fails_writes = true;
+    *(_i == 0 ? &second->is_stuck : &second->files.fails_writes) = true;
+    publish(3);
+    three_run(&t, 200);
+    replica_want_image(leader->replica, 1);
+    three_run(&t, 15000);
+    ck_assert_uint_eq(snapshot_index(), 0);
+}
+END_TEST
+
+START_TEST(a_follower_whose_archive_hangs_goes_on_and_fetches_later)
+{
+    size_t follower = leader->id % NODES;
+    workers[follower].is_stuck = true;
+    publish(1);
+    three_run(&t, 7000);
+    for (uint32_t i = 0; i < ARCHIVING_MOST_BYTES / BODY_BYTES + 8; i++) {
+        publish(1);
+        three_run(&t, 2);
+    }
+    ck_assert(replica_takes_requests(t.nodes[follower].replica));
+    workers[follower].is_stuck = false;
+    three_run(&t, 5000);
+    assert_all_whole();
+}
+END_TEST
+
+/* As when the archives' own file system is not mounted, and the one below is small. */
+START_TEST(nothing_is_dropped_for_files_that_are_away_while_the_disks_have_room)
+{
+    const uint64_t room_bytes = 2 * ARCHIVE_SEGMENT_BYTES;
+    const struct archive_frame frame = {
+        .type = ARCHIVE_FRAME_REPORT,
+        .report = {.room_bytes = room_bytes, .missing = 3}};
+    const struct record_settings_set change = {
+        .count = 1, .items = {{SETTING_ARCHIVE_MAX_BYTES, 2 * room_bytes}}};
+    uint64_t batch;
+    publish(1);
+    ck_assert_int_eq(broker_set_settings(replica_broker(leader->replica),
+                                         slice_from_text("news"), &change, &batch),
+                     ST_OK);
+    while (topic_archive_bytes(topic()->topic) <= room_bytes) {
+        publish(1);
+        three_run(&t, 2);
+    }
+    for (int i = 0; i < NODES; i++)
+        workers[i].is_stuck = &workers[i] != leaders;
+    three_run(&t, 10);
+    struct blob *body = archive_frame_encode(&frame);
+    for (int i = 0; i < NODES; i++)
+        if (workers[i].is_stuck)
+            ck_assert_int_eq(archiving_receive(leader->replica, t.nodes[i].id, body),
+                             ST_OK);
+    blob_put(body);
+    three_run(&t, 2000);
+    ck_assert_uint_eq(archiving_shed_bytes(leader->replica), 0);
+}
+END_TEST
+
 Suite *
 archiving_suite(void)
 {
@@ -253,6 +332,12 @@ archiving_suite(void)
     tcase_add_loop_test(tc, the_others_are_needed_while_one_node_misses_segments, 0,
                         NODES);
     tcase_add_test(tc, a_frame_that_is_none_is_refused);
+    tcase_add_loop_test(
+        tc, a_leader_whose_archive_hangs_or_fails_hands_over_and_takes_snapshots, 0, 2);
+    tcase_add_loop_test(tc, the_log_is_kept_while_no_majority_has_the_archives, 0, 2);
+    tcase_add_test(tc, a_follower_whose_archive_hangs_goes_on_and_fetches_later);
+    tcase_add_test(
+        tc, nothing_is_dropped_for_files_that_are_away_while_the_disks_have_room);
     suite_add_tcase(suite, tc);
     return suite;
 }
