@@ -18,6 +18,7 @@
 #include <assert.h>
 
 #define READING_BYTES (1u << 20) /* with its tail, at most */
+#define DRY_READINGS  2
 #define AGAIN_MOST_MS 200
 #define STALLED_MS    1000
 #define CROWDED_BYTES (1u << 20)
@@ -134,13 +135,29 @@ feeder_fini(struct feeder *f)
     f->reading = NULL;
 }
 
-/* Takes one of the first so many readings, if one is free. */
+/* Which of the broker's readings a feeder may take. One that reads ahead keeps its reading, so
+ * half are left to others. Neither a consumer nor a daily limit holds dry runs back, so all
+ * of them share a few. */
+struct share {
+    unsigned first;
+    unsigned end;
+};
+
+static struct share
+share_of(bool is_dry, bool is_ahead)
+{
+    unsigned first = is_dry ? ARCHIVE_READS - DRY_READINGS : 0;
+    unsigned count = ARCHIVE_READS - first;
+    return (struct share){first, first + (is_ahead ? count / 2 : count)};
+}
+
+/* Takes a reading, if one is free. */
 static void
-ask(struct broker *b, struct feeder *f, uint64_t position, unsigned among)
+ask(struct broker *b, struct feeder *f, uint64_t position, struct share share)
 {
     const struct queue *topic = f->part->queue->subscription->topic;
     const struct archive_segment *segment = topic_segment_at(topic->topic, position);
-    for (unsigned i = 0; i < among && f->reading == NULL; i++)
+    for (unsigned i = share.first; i < share.end && f->reading == NULL; i++)
         if (b->readings[i].feeder == NULL)
             f->reading = &b->readings[i];
     if (f->reading == NULL)
@@ -341,6 +358,8 @@ go_on(struct broker *b, struct feeder *f, struct step *step)
     uint64_t now_ms = b->clock.time_ms;
     uint64_t pause_ms = least((now_ms - f->going_ms) / 2, AGAIN_MOST_MS);
     f->lacks_room = !step->may_read;
+    if (f->lacks_room || b->is_full || b->is_memory_short)
+        f->failing_ms = 0; /* it is not the archive that it waits for */
     if (f->batch >= b->batches.first || b->is_quiet)
         return 0;
     if (b->is_full || b->is_memory_short)
@@ -348,7 +367,7 @@ go_on(struct broker *b, struct feeder *f, struct step *step)
     if (f->reading == NULL && step->may_read &&
         !is_in_queue(f->part->queue, &f->awaited)) {
         f->awaited = (struct uuid){{0}};
-        ask(b, f, step->cursor.position, ARCHIVE_READS);
+        ask(b, f, step->cursor.position, share_of(step->is_dry, false));
     }
     if (f->reading == NULL || !f->reading->is_answered)
         return pause_ms;
@@ -360,9 +379,9 @@ go_on(struct broker *b, struct feeder *f, struct step *step)
         return AGAIN_MOST_MS;
     }
     f->failing_ms = 0;
-    /* The disk reads while the step is committed; half of the readings are left to others. */
+    /* The disk reads while the step is committed. */
     if (status == ST_AGAIN && (step->run == NULL || step->run->rate == 0))
-        ask(b, f, step->cursor.position, ARCHIVE_READS / 2);
+        ask(b, f, step->cursor.position, share_of(step->is_dry, true));
     return 0;
 }
 
@@ -401,7 +420,8 @@ feeder_replay(struct broker *b,
     const struct topic *t = q->subscription->topic->topic;
     if (next_kept(t, run->cursor).sequence != run->cursor.sequence)
         return (struct feed_result){.is_done = true, .failure = FAILURE_ARCHIVE_GONE};
-    if (run->cursor.position >= t->end.position)
+    const struct archive_segment *segment = topic_segment_at(t, run->cursor.position);
+    if (segment == NULL || segment->first_ms >= run->before_ms)
         return (struct feed_result){.is_done = true};
     if (f->failing_ms != 0 && b->clock.time_ms >= f->failing_ms + RUN_PATIENCE_MS)
         return (struct feed_result){.is_done = true, .failure = FAILURE_ARCHIVE_READ};

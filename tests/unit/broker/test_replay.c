@@ -322,6 +322,58 @@ START_TEST(a_replay_rests_while_the_broker_is_quiet)
 }
 END_TEST
 
+START_TEST(a_replay_does_not_need_the_segment_behind_its_range)
+{
+    struct run_spec spec = REPLAY;
+    spec.before_ms = WORLD_WALL_MS + HOUR_MS;
+    archive(2);
+    size_t second_segment = n.w.archive.size;
+    world_tick(&n.w, HOUR_MS);
+    archive(1);
+    n.w.archive.data[second_segment] ^= 0x10;
+    ck_assert_uint_eq(news_start(&n, spec), 0);
+    ck_assert_str_eq(news_consume(&n), "r1 r2");
+    expect(RUN_FINISHED, 2, 0);
+}
+END_TEST
+
+START_TEST(waiting_for_room_after_one_failed_read_does_not_fail_a_replay)
+{
+    set_setting(&n.w, SETTING_MAX_MESSAGES, 2);
+    archive(1);
+    n.is_lost = true;
+    ck_assert_uint_eq(news_start(&n, REPLAY), 0);
+    news_pass(&n, 2);
+    n.is_lost = false;
+    if (_i == 0)
+        news_publish_many(&n, 1);
+    else
+        broker_set_room(n.w.b, false);
+    news_pass(&n, RUN_PATIENCE_MS / 100 + 10);
+    broker_set_room(n.w.b, true);
+    (void)news_consume(&n);
+    expect(RUN_FINISHED, 1, 0);
+}
+END_TEST
+
+START_TEST(dry_replays_leave_most_reads_to_those_who_deliver)
+{
+    const struct run_spec dry = {.kind = RUN_DRY_REPLAY, .from_ms = WORLD_WALL_MS};
+    struct archive_read read;
+    archive(1);
+    for (char name[] = "dry-a"; name[4] < 'a' + ARCHIVE_READS; name[4]++) {
+        ck_assert_uint_eq(news_subscribe(&n, name, (struct filter){"", ""}, 0), 0);
+        ck_assert_uint_eq(broker_start_run(n.w.b, news_queue(&n, name), &dry), 0);
+    }
+    world_tick(&n.w, 100);
+    world_commit(&n.w);
+    while (broker_take_archive_read(n.w.b, &read))
+        ; /* and they stay under way */
+    ck_assert_uint_eq(news_start(&n, REPLAY), 0);
+    ck_assert_str_eq(news_consume(&n), "r1");
+}
+END_TEST
+
 Suite *
 suite_replay(void)
 {
@@ -348,6 +400,10 @@ suite_replay(void)
     tcase_add_test(tc, another_setting_leaves_the_retention_of_dead_letters_alone);
     tcase_add_test(tc, a_redrive_of_some_does_not_search_all_dead_letters_at_once);
     tcase_add_test(tc, a_replay_rests_while_the_broker_is_quiet);
+    tcase_add_test(tc, a_replay_does_not_need_the_segment_behind_its_range);
+    tcase_add_loop_test(
+        tc, waiting_for_room_after_one_failed_read_does_not_fail_a_replay, 0, 2);
+    tcase_add_test(tc, dry_replays_leave_most_reads_to_those_who_deliver);
     suite_add_tcase(suite, tc);
     return suite;
 }
