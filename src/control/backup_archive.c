@@ -77,21 +77,13 @@ backup_segment_head_get(const uint8_t in[BACKUP_SEGMENT_HEAD_BYTES],
 
 struct source {
     struct archive_files files;
+    struct node *node;
     bool has_head;
+    bool is_unread; /* the segment at the end of the last piece */
     size_t at;
     size_t count;
     struct listed_segment segments[];
 };
-
-/* Segments are dropped from the oldest on. Any other gap is damage. */
-static bool
-was_dropped(const struct source *source, const struct listed_segment *s)
-{
-    const struct archive_files *files = &source->files;
-    bool is_first = s == source->segments || s[-1].name.topic != s->name.topic;
-    return files->size(files->ctx, s->name) == 0 &&
-           (is_first || files->size(files->ctx, s[-1].name) == 0);
-}
 
 static enum status
 fill_cb(void *ctx, struct bytes *out)
@@ -106,14 +98,34 @@ fill_cb(void *ctx, struct bytes *out)
     struct listed_segment s = source->segments[source->at];
     uint8_t *head = bytes_extend(out, BACKUP_SEGMENT_HEAD_BYTES + s.size_bytes);
     uint8_t *data = head + BACKUP_SEGMENT_HEAD_BYTES;
-    if (source->files.read(source->files.ctx, s.name, 0, s.size_bytes, data) != ST_OK) {
+    source->is_unread =
+        source->files.read(source->files.ctx, s.name, 0, s.size_bytes, data) != ST_OK;
+    if (source->is_unread)
         memset(data, 0, s.size_bytes);
-        if (was_dropped(source, &source->segments[source->at]))
-            s.name.topic = 0;
-    }
     put_segment_head(head, &s);
     source->at++;
     return ST_OK;
+}
+
+/* Only the catalogue knows whether a file that is not there was dropped. If it was not, its
+ * zeros make the backup a damaged one. */
+static void
+amend_cb(void *ctx, struct bytes *piece)
+{
+    struct source *source = ctx;
+    struct replica *r = source->node->replica; /* NULL: the node is stopping */
+    if (!source->is_unread || r == NULL)
+        return;
+    source->is_unread = false;
+    struct listed_segment s = source->segments[source->at - 1];
+    const struct queue *q = state_queue(replica_state(r), s.name.topic);
+    if (q != NULL && topic_segment_at(q->topic, s.name.position) != NULL) {
+        archiving_doubt(r, s.name);
+        return;
+    }
+    s.name.topic = 0;
+    put_segment_head(
+        piece->data + piece->size - s.size_bytes - BACKUP_SEGMENT_HEAD_BYTES, &s);
 }
 
 static void
@@ -133,7 +145,8 @@ answer_cb(void *ctx, struct command *command, const struct archive_listing *list
     struct source *source =
         mem_calloc(1, sizeof *source + count * sizeof source->segments[0]);
     struct control_stream_source stream = {BACKUP_ARCHIVE_HEAD_BYTES, fill_cb, mem_free,
-                                           source};
+                                           source, amend_cb};
+    source->node = n;
     source->files = archive_folder(n->config->data_dir);
     source->count = count;
     for (size_t i = 0; i < count; i++) {

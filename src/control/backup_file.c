@@ -78,7 +78,7 @@ backup_put_head(struct backup_writer *w,
     bytes_put_u64(out, info->time_ms);
     bytes_put_u64(out, info->image_bytes);
     bytes_put_u32(out, info->image_crc);
-    bytes_put_u32(out, 0);
+    bytes_put_u32(out, info->has_archives);
     bytes_put(out, info->queue, NAME_BEGIN);
     bytes_put(out, info->version, sizeof info->version);
     bytes_put(out, info->queue + NAME_BEGIN, sizeof info->queue - NAME_BEGIN);
@@ -191,12 +191,13 @@ take_head(struct backup_reader *r, struct slice s)
     i->time_ms = read_u64(&in);
     i->image_bytes = read_u64(&in);
     i->image_crc = read_u32(&in);
-    bool is_good = read_u32(&in) == 0;
+    uint32_t archives = read_u32(&in);
+    i->has_archives = archives == 1;
     read_copy(&in, i->queue, NAME_BEGIN);
     read_copy(&in, i->version, sizeof i->version);
     read_copy(&in, i->queue + NAME_BEGIN, sizeof i->queue - NAME_BEGIN);
     struct slice rest = read_slice(&in, reader_left(&in) - 4);
-    if (!is_good || !is_zero(rest) || !is_text(i->queue, sizeof i->queue) ||
+    if (archives > 1 || !is_zero(rest) || !is_text(i->queue, sizeof i->queue) ||
         !is_text(i->version, sizeof i->version) || i->index == 0 || i->term == 0 ||
         i->index >= UINT64_C(1) << 62 || i->term >= UINT64_C(1) << 62 ||
         i->image_bytes < sizeof r->counts || i->image_bytes > IMAGE_BYTES_MAX)

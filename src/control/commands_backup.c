@@ -22,11 +22,12 @@
 #include <stdio.h>
 #include <string.h>
 
-#define APPLY_MS     30000
-#define IMAGE_MS     60000 /* without any progress */
-#define PROGRESS_MS  500
-#define PIECE_CHUNKS 4
-#define NODES_ASK    "position" /* the verb that is for nodes, not for people */
+#define APPLY_MS       30000
+#define IMAGE_MS       60000 /* without any progress */
+#define PROGRESS_MS    500
+#define PIECE_CHUNKS   4
+#define NODES_ASK      "position" /* the verb that is for nodes, not for people */
+#define BEFORE_ARCHIVE "state" /* as "stream", when "backup archive" will be appended */
 
 enum backup_stage {
     BACKUP_ASKING,
@@ -102,6 +103,7 @@ stream_of(const struct backup *b, struct disk_picture *picture)
         .time_ms = b->time_ms,
         .image_bytes = meta->size_bytes,
         .image_crc = meta->crc,
+        .has_archives = strcmp(b->command->argv[1], BEFORE_ARCHIVE) == 0,
     };
     config_cluster_id(b->node->config, s->info.cluster_id);
     (void)snprintf(s->info.version, sizeof s->info.version, "%s", version_text());
@@ -299,6 +301,7 @@ run_position(struct command *command)
 
 const struct command_info COMMANDS_BACKUP[] = {
     {"backup", "stream", COMMAND_HERE, 0, 0, run_stream, "backup stream"},
+    {"backup", BEFORE_ARCHIVE, COMMAND_HERE, 0, 0, run_stream, "backup state"},
     {"backup", NODES_ASK, COMMAND_AT_LEADER, 0, 0, run_position, "backup position"},
     {"backup", "archive", COMMAND_HERE, 0, 2, backup_archive_run,
      "backup archive [--queue NAME]"},

@@ -64,6 +64,8 @@ worked_cb(uv_work_t *work, int cancelled)
         control_stream_free(s);
         return;
     }
+    if (s->source.amend_cb != NULL)
+        s->source.amend_cb(s->source.ctx, &s->piece);
     struct bytes piece = s->piece;
     enum status st = ST_AGAIN;
     s->piece = (struct bytes){0};

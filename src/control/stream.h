@@ -18,6 +18,8 @@ struct control_stream_source {
     enum status (*fill_cb)(void *ctx, struct bytes *out);
     void (*free_cb)(void *ctx); /* once, on the loop's thread */
     void *ctx;
+    /* After each fill, on the loop's thread: may change the bytes. Or NULL. */
+    void (*amend_cb)(void *ctx, struct bytes *piece);
 };
 
 /* Takes the piece. ST_AGAIN: more will follow. ST_OK: it is the last one, the line that says

@@ -156,6 +156,8 @@ backup_cut(const struct backup_options *options)
         struct cutter c = {.options = options, .info = &l.info};
         if (options->has_no_secrets)
             drop_secrets(l.state);
+        if (l.file_bytes > backup_file_bytes(l.info.image_bytes))
+            l.info.has_archives = false; /* they were there, and are not copied */
         l.info.image_bytes = 0;
         l.info.image_crc = 0;
         (void)backup_each_piece(l.state, measure, &l.info);

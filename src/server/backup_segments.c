@@ -67,12 +67,12 @@ take_segment(struct reading *r, const struct listed_segment *s)
 
 /* What is wrong at loaded->file_bytes, or NULL. */
 static const char *
-read_all(struct reading *r)
+read_all(struct reading *r, bool is_required)
 {
     uint32_t count = 0;
     const char *why = read_next(r, BACKUP_ARCHIVE_HEAD_BYTES);
     if (r->bytes.size == 0 && feof(r->file))
-        return NULL;
+        return is_required ? why : NULL;
     if (why != NULL || !backup_archive_head_get(r->bytes.data, &count))
         return "something follows the end that is no archive";
     for (; count > 0; count--) {
@@ -92,7 +92,8 @@ int
 backup_read_segments(const struct backup_options *o, struct loaded *l)
 {
     struct reading r = {.loaded = l, .file = l->file};
-    const char *why = read_all(&r);
+    /* holdfastctl has a backup cut before it appends the archives. */
+    const char *why = read_all(&r, l->info.has_archives && o->to == NULL);
     bytes_fini(&r.bytes);
     return why == NULL
                ? EXIT_DONE

@@ -302,7 +302,9 @@ ctl_backup(const struct options *o, int argc, char **argv)
     plain.given &= ~OPT(QUEUE); /* the node gives all of it */
     ctl_progress_begin(&d.progress, "backup", PROGRESS_BYTES);
     if (code == CTL_DONE)
-        code = download(&d, &plain, (const char *[]){"backup", "stream"});
+        code = download(&d, &plain,
+                        o->has_archive ? (const char *[]){"backup", "state"}
+                                       : (const char *[]){"backup", "stream"});
     ctl_progress_end(&d.progress);
     if (code == CTL_DONE)
         code = finish(&d);
