@@ -10,7 +10,8 @@ enum disk_file_kind {
     DISK_FILE_BOOT,
     DISK_FILE_SEGMENT,
     DISK_FILE_SNAPSHOT,
-    DISK_FILE_ASIDE, /* a directory that was set aside: not looked into */
+    DISK_FILE_ASIDE,   /* a directory that was set aside: not looked into */
+    DISK_FILE_ARCHIVE, /* for the caller to examine */
 };
 
 struct disk_finding {

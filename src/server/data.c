@@ -5,6 +5,7 @@
 #include "control/exit.h"
 #include "queue/salvage.h"
 #include "raft/offline/check.h"
+#include "server/data_archive.h"
 
 #include <errno.h>
 #include <grp.h>
@@ -15,8 +16,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static const char *const KIND_NAMES[] = {"meta", "boot", "segment", "snapshot",
-                                         "aside"};
+static const char *const KIND_NAMES[] = {"meta",     "boot",  "segment",
+                                         "snapshot", "aside", "archive"};
 
 int
 data_fail(enum status st, const struct disk_error *e)
@@ -191,6 +192,8 @@ data_check(const struct data_options *options)
         bytes_fini(&l.out);
         return data_fail(st, &v.error);
     }
+    v.damaged_files +=
+        data_check_archives(options->dir, v.snapshot_index, found_cb, &l);
     if (options->is_json) {
         end_json(&l, &v);
     } else {

@@ -9,6 +9,7 @@ src_server_libserver_a_SOURCES = \
 	src/server/config_listen.c src/server/config_listen.h \
 	src/server/config_user.c src/server/config_user.h \
 	src/server/data.c src/server/data.h \
+	src/server/data_archive.c src/server/data_archive.h \
 	src/server/doors.c src/server/doors.h \
 	src/server/init.c src/server/init.h \
 	src/server/join.c src/server/join.h \

@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
+import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
+import { connect } from "node:net";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Cluster, program, until } from "./lib.mjs";
@@ -162,12 +163,61 @@ test("a backup has the archives on request, and damage in them is found", async 
     [/head of a segment/, (f) => flip(f, begin + 30)],
     [/\.seg is damaged/, (f) => flip(f, whole.length - 1)],
     [/incomplete/, (f) => truncateSync(f, whole.length - 1)],
+    [/incomplete/, (f) => truncateSync(f, begin)],
     [/follows the last/, (f) => truncateSync(f, whole.length + 1)],
   ]) {
     writeFileSync(path("spoiled"), whole);
     spoil(path("spoiled"));
     assert.match((await holdfastctl(["backup", "verify", path("spoiled")])).err, words);
   }
+});
+
+test("a backup does not take a file that somebody has removed for one that was dropped", async () => {
+  const { bytes } = (await t.json("archive status")).topics[0];
+  const backup = () => t.ctl("backup --with-archive --json --yes", path("after-rm"));
+  rmSync(files(t.node + 1)[0]);
+  const made = await until(() => json(backup())); // the one that fails has the file fetched
+  assert.equal(made.queues[1].archive_bytes, bytes);
+});
+
+test("a backup leaves out what is dropped while it is copied", async () => {
+  const count = files(t.node + 1).length;
+  t.node = (await t.cluster.waitLeader()) - 1;
+  await t.json("topic create brief archive-max-bytes=8000000");
+  await t.publish("brief", Array(150).fill({ body: "x".repeat(40000) }));
+  const socket = connect(path(`node${t.node + 1}`, "control.sock"));
+  socket.write(`${JSON.stringify({ argv: ["backup", "archive", "--queue", "brief"] })}\n`);
+  await once(socket, "readable"); // the node waits for its reader
+  await t.json("topic delete brief --yes");
+  await until(() => files(t.node + 1).length === count);
+  let bytes = Buffer.alloc(0);
+  for await (const piece of socket) {
+    bytes = Buffer.concat([bytes, piece]);
+    if (bytes.includes('"whole":true', -100)) break;
+  }
+  const begin = bytes.indexOf("HFARCHIV");
+  let head = begin + 16;
+  for (let left = bytes.readUInt32LE(begin + 8); left > 1; left--) head += 24 + bytes.readUInt32LE(head + 12);
+  assert.equal(bytes.readUInt32LE(head), 0, "the topic of the last segment");
+});
+
+test("data check names archive files that are damaged or gone", async () => {
+  const id = t.node + 1;
+  const check = () => holdfastctl(["data", "check", path(`node${id}`, "data"), "--json"]);
+  await t.json("backup", path("for-a-catalogue"));
+  await t.cluster.command("stop", String(id));
+  const good = await check();
+  const [oldest, damaged, gone] = files(id);
+  rmSync(oldest); // may have been dropped since the snapshot
+  flip(damaged);
+  rmSync(gone);
+  const bad = await check();
+  await t.cluster.command("start", String(id));
+  await same();
+  assert.deepEqual([good.code, bad.code], [0, 1]);
+  const found = JSON.parse(bad.out);
+  assert.deepEqual(found.files.filter((f) => !f.good).map((f) => join(found.dir, f.file)), [damaged, gone]);
+  assert.ok(found.starts);
 });
 
 test("a segment that no node has is told, and a subscription goes on when it is given up", async () => {
@@ -212,6 +262,19 @@ test("a cluster that is restored with its archives catches up and replays from t
   await restore("with");
   await same();
   assert.deepEqual((await t.consume("cms", ids.length - 80)).map((m) => m.id).sort(), ids.slice(80));
+  assert.deepEqual(await replayed(ids.length), ids);
+});
+
+test("a node that is recovered alone replays, and takes a file that it lacks from another's disk", async () => {
+  await until(async () => (await t.show("cms")).messages === 0);
+  await t.json("backup", path("before-recovery")); // node 1 has applied all that
+  await each("kill");
+  const lacking = files(1)[1];
+  rmSync(lacking);
+  await json(holdfastctl(["cluster", "recover", "--yes", "--json", "--config", path("node1", "holdfast.conf")]));
+  await t.cluster.command("start", "1");
+  const lost = await until(async () => (await t.json("archive status")).lost[0]);
+  copyFileSync(join(folder(2), lost.file), lacking);
   assert.deepEqual(await replayed(ids.length), ids);
 });
 
