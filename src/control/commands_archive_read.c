@@ -306,7 +306,12 @@ answer_find_cb(void *ctx,
     if (s->next_ms != 0) {
         command_time(s->next_ms, next);
         json_put_u64(&s->draft.w, "next_ms", s->next_ms);
-        bytes_printf(&s->draft.text, "; there are more: --from %s", next);
+        if (s->next_ms == s->scope.from_ms) /* it would be this page again */
+            bytes_put_text(
+                &s->draft.text,
+                "; there are more of this millisecond: give a larger --count");
+        else
+            bytes_printf(&s->draft.text, "; there are more: --from %s", next);
     }
     draft_answer(&s->draft, command);
 }
