@@ -44,7 +44,7 @@ SERVER_LIBS = src/server/libserver.a src/admin/libadmin.a src/control/libcontrol
 	src/broker/libbroker.a src/parcel/libparcel.a src/queue/libqueue.a src/base/libbase.a \
 	$(LIBEVENT_LIBS) $(LIBUV_LIBS) $(OPENSSL_LIBS) $(YAJL_LIBS) $(ZLIB_LIBS) $(INIH_LIBS) $(EXPAT_LIBS)
 CTL_LIBS = src/ctl/libctl.a src/ctl/queue/libqueue.a src/ctl/node/libnode.a src/ctl/cli/libcli.a \
-	src/ctl/client/libclient.a src/parcel/libparcel.a $(BASE_LIBS)
+	src/client/libclient.a src/parcel/libparcel.a $(BASE_LIBS)
 # What a unit test adds to one of the above: $(UNIT_LIBS) comes last.
 
 include $(srcdir)/src/base/files.mk
@@ -73,7 +73,7 @@ include $(srcdir)/src/control/files.mk
 include $(srcdir)/src/console/files.mk
 include $(srcdir)/src/admin/files.mk
 include $(srcdir)/src/server/files.mk
-include $(srcdir)/src/ctl/client/files.mk
+include $(srcdir)/src/client/files.mk
 include $(srcdir)/src/ctl/cli/files.mk
 include $(srcdir)/src/ctl/node/files.mk
 include $(srcdir)/src/ctl/queue/files.mk

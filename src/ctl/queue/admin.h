@@ -5,7 +5,7 @@
 #define HF_CTL_QUEUE_ADMIN_H
 
 #include "base/json.h"
-#include "ctl/client/wsclient.h"
+#include "client/wsclient.h"
 #include "ctl/node/control_client.h"
 
 /* Who is asked, and the latest reply. */

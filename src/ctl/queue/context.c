@@ -4,10 +4,10 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "client/connect.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 #include "ctl/cli/terminal.h"
-#include "ctl/client/connect.h"
 #include "ctl/queue/login_file.h"
 
 #include <dirent.h>

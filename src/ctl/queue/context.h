@@ -3,8 +3,8 @@
 #ifndef HF_CTL_QUEUE_CONTEXT_H
 #define HF_CTL_QUEUE_CONTEXT_H
 
+#include "client/dial.h"
 #include "ctl/cli/options.h"
-#include "ctl/client/dial.h"
 
 /* Each text of it is empty when it is not there. */
 struct context {

@@ -3,9 +3,9 @@
 #include "ctl/queue/login.h"
 
 #include "base/text.h"
+#include "client/connect.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
-#include "ctl/client/connect.h"
 #include "ctl/queue/context.h"
 #include "ctl/queue/login_file.h"
 
@@ -200,6 +200,7 @@ connect_to(const struct options *o,
         .ca = t->ca,
         .host = t->host,
         .timeout_ms = o->timeout_secs * 1000,
+        .has_flags = true,
     };
     enum ctl_exit code = context_check_urls(o, t->url);
     if (code == CTL_DONE)

@@ -3,8 +3,8 @@
 #ifndef HF_CTL_QUEUE_LOGIN_H
 #define HF_CTL_QUEUE_LOGIN_H
 
+#include "client/wsclient.h"
 #include "ctl/cli/options.h"
-#include "ctl/client/wsclient.h"
 
 /* What the queue said to a login. */
 struct login_reply {

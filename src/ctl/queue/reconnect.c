@@ -3,7 +3,7 @@
 
 #include "base/now.h"
 #include "ctl/cli/exit.h"
-#include "ctl/client/interrupt.h"
+#include "ctl/cli/interrupt.h"
 
 #include <poll.h>
 #include <stdio.h>

@@ -6,9 +6,9 @@
 #include "base/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
-#include "ctl/client/interrupt.h"
-#include "ctl/client/ledger.h"
+#include "ctl/cli/interrupt.h"
 #include "ctl/queue/commands.h"
+#include "ctl/queue/ledger.h"
 #include "ctl/queue/reconnect.h"
 
 #include <errno.h>

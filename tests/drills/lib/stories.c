@@ -14,10 +14,10 @@
 #include "base/crc32c.h"
 #include "base/now.h"
 #include "base/uuid.h"
+#include "client/connect.h"
+#include "client/wsclient.h"
 #include "ctl/cli/answer.h"
-#include "ctl/client/connect.h"
-#include "ctl/client/interrupt.h"
-#include "ctl/client/wsclient.h"
+#include "ctl/cli/interrupt.h"
 
 #include <inttypes.h>
 #include <poll.h>
@@ -264,7 +264,8 @@ main(int argc, char **argv)
     s.is_publisher = argc == 9 && strcmp(argv[1], "publish") == 0;
     require(s.is_publisher || (argc == 7 && strcmp(argv[1], "consume") == 0), "usage",
             slice_from_text("see the first lines of stories.c"));
-    s.where = (struct connect_options){argv[2], argv[3], NULL, PATIENCE_MS};
+    s.where = (struct connect_options){
+        .urls = argv[2], .ca = argv[3], .timeout_ms = PATIENCE_MS};
     s.login = argv[4];
     s.size_bytes = strtoull(argv[5], NULL, 10);
     s.first = strtoull(argv[6], NULL, 10);

@@ -1,5 +1,5 @@
 /* The URLs of queues. */
-#include "ctl/client/dial.h"
+#include "client/dial.h"
 
 #include "suites.h"
 
@@ -17,7 +17,9 @@ static const struct {
     {"", NULL, NULL},
     {"h", NULL, NULL},
     {"ws://h/", NULL, NULL},
-    {"https://h/", NULL, NULL},
+    {"https://h:7/", "h", "7"},
+    {"https://h/x", NULL, NULL},
+    {"http://h/", NULL, NULL},
     {"wss://", NULL, NULL},
     {"wss:///x", NULL, NULL},
     {"wss://h/Orders.fifo", "h", "443"},

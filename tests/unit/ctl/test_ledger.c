@@ -1,5 +1,5 @@
 /* What a subscriber remembers over a break. */
-#include "ctl/client/ledger.h"
+#include "ctl/queue/ledger.h"
 
 #include "suites.h"
 

@@ -1,11 +1,11 @@
 /* WebSocket client: RFC 6455, client side, no extensions. opening.c opens the
  * connection. */
-#include "ctl/client/wsclient.h"
+#include "client/wsclient.h"
 
 #include "base/mem.h"
 #include "base/now.h"
 #include "base/text.h"
-#include "ctl/client/dial.h"
+#include "client/dial.h"
 
 #include <arpa/inet.h>
 #include <openssl/err.h>

@@ -3,8 +3,8 @@
  * Replies come in the order of the requests. When the connection breaks, messages whose
  * acks had no reply may come again: they are remembered, so that none is printed twice.
  */
-#ifndef HF_CTL_CLIENT_LEDGER_H
-#define HF_CTL_CLIENT_LEDGER_H
+#ifndef HF_CLIENT_LEDGER_H
+#define HF_CLIENT_LEDGER_H
 
 #include "base/uuid.h"
 

@@ -1,6 +1,6 @@
 /* Trust: whose certificate a client believes, and in words why it does not. */
-#ifndef HF_CTL_CLIENT_TRUST_H
-#define HF_CTL_CLIENT_TRUST_H
+#ifndef HF_CLIENT_TRUST_H
+#define HF_CLIENT_TRUST_H
 
 #include "base/bytes.h"
 
@@ -15,6 +15,14 @@ struct trust_fault {
     bool is_of_a_node; /* it is that of a cluster port */
 };
 
+/* Whom the client looked for, and how advice is worded. */
+struct trust_wanted {
+    const char *host;
+    const char *ca;   /* as in trust_new() */
+    const char *port; /* its kind, in words */
+    bool has_flags;   /* advice names holdfastctl's options, not the library's */
+};
+
 /* TLS as a client, with the authorities of the file ca, or the system's when it is
  * NULL. NULL: there are none in it. */
 struct ssl_ctx_st *trust_new(const char *ca) MUST_USE;
@@ -22,10 +30,9 @@ struct ssl_ctx_st *trust_new(const char *ca) MUST_USE;
  * and lives as long as ssl. */
 enum status
 trust_expect(struct ssl_st *ssl, const char *name, struct trust_fault *fault) MUST_USE;
-/* One line: what is wrong, and what helps. ca as above. */
+/* One line: what is wrong, and what helps. */
 void trust_explain(const struct trust_fault *fault,
-                   const char *ca,
-                   const char *name,
+                   const struct trust_wanted *wanted,
                    struct bytes *out);
 
 #endif

@@ -1,5 +1,5 @@
 /* Interrupt: a handler that sets a flag; poll() and the like end with it. */
-#include "ctl/client/interrupt.h"
+#include "ctl/cli/interrupt.h"
 
 #include <signal.h>
 #include <stddef.h>

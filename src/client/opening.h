@@ -2,9 +2,9 @@
  *
  *     OPENING_DIAL -> OPENING_TLS -> OPENING_UPGRADE -> a wsclient
  *
- * connect.h has as many of them at a time as it needs. */
-#ifndef HF_CTL_CLIENT_OPENING_H
-#define HF_CTL_CLIENT_OPENING_H
+ * For an admin port it ends after TLS. connect.h has as many of them at a time as it needs. */
+#ifndef HF_CLIENT_OPENING_H
+#define HF_CLIENT_OPENING_H
 
 #include "base/bytes.h"
 
@@ -18,6 +18,7 @@ enum opening_stage {
 
 struct opening;
 struct ssl_ctx_st;
+struct ssl_st;
 struct wsclient;
 
 struct opening_target {
@@ -27,6 +28,8 @@ struct opening_target {
     const char *queue;      /* the path, without its slash */
     const char *ca;         /* of trust; NULL: the system's */
     struct ssl_ctx_st *tls; /* trust_new() */
+    bool is_https;          /* an admin port: no upgrade */
+    bool has_flags;         /* as in struct trust_wanted */
 };
 
 /* Texts are borrowed until the end. */
@@ -44,5 +47,7 @@ bool opening_has_heard(const struct opening *o); /* a byte of the server */
 enum status opening_step(struct opening *o, struct bytes *why) MUST_USE;
 /* The open connection, the caller's from now on; o is still to be freed. */
 struct wsclient *opening_take(struct opening *o);
+/* The same of an admin port; SSL_free() closes the socket too. */
+struct ssl_st *opening_take_tls(struct opening *o);
 
 #endif

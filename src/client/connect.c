@@ -1,12 +1,11 @@
 /* Connect: all attempts are in one poll(); the first that is open ends the others. */
-#include "ctl/client/connect.h"
+#include "client/connect.h"
 
 #include "base/mem.h"
 #include "base/now.h"
-#include "ctl/client/dial.h"
-#include "ctl/client/interrupt.h"
-#include "ctl/client/opening.h"
-#include "ctl/client/trust.h"
+#include "client/dial.h"
+#include "client/opening.h"
+#include "client/trust.h"
 
 #include <netdb.h>
 #include <openssl/ssl.h>
@@ -19,6 +18,7 @@
 #define SILENT_MS     4000 /* then a node is left (holdfast-protocol(7), "Silence") */
 #define AGAIN_MS      100  /* until one begins again; doubled each time */
 #define AGAIN_MOST_MS 1000
+#define LOOK_MS       100 /* whether it is cancelled */
 #define NEVER         UINT64_MAX
 
 /* One address. It is either open, or due at some time, or over (due NEVER). */
@@ -26,6 +26,7 @@ struct attempt {
     struct dial_address url;
     struct sockaddr_storage address;
     socklen_t address_size;
+    size_t number;           /* in the order of the URLs */
     struct opening *opening; /* NULL: not now */
     uint64_t begun_ms;
     uint64_t due_ms;
@@ -42,7 +43,7 @@ struct race {
     size_t count;
     size_t next; /* those from here on have not begun */
     uint64_t next_ms;
-    struct opening *winner;
+    struct attempt *winner;
 };
 
 const char *
@@ -51,13 +52,19 @@ connect_check_urls(const char *urls, char *ret_why, size_t size)
     struct dial_address address;
     struct slice url;
     size_t count = 0;
+    bool is_https = dial_is_https(urls);
     while (dial_next_url(&urls, &url)) { /* bound: the text */
         const char *fault = dial_parse(url, &address);
         count++;
+        if (fault == NULL && address.is_https != is_https)
+            fault = "wss:// and https:// do not go together";
+        if (memchr(url.data, '@', url.size) != NULL) /* it may hold a secret */
+            url = slice_from_text("the URL");
         if (fault == NULL)
             continue;
-        (void)snprintf(ret_why, size, "%.*s: %s: wss://HOST[:PORT]/ is wanted",
-                       (int)url.size, (const char *)url.data, fault);
+        (void)snprintf(ret_why, size, "%.*s: %s: %s://HOST[:PORT]/ is wanted",
+                       (int)url.size, (const char *)url.data, fault,
+                       is_https ? "https" : "wss");
         return ret_why;
     }
     return count > 0 ? NULL : "the URL is empty: wss://HOST[:PORT]/ is wanted";
@@ -66,8 +73,9 @@ connect_check_urls(const char *urls, char *ret_why, size_t size)
 static struct attempt *
 add_attempt(struct race *r, const struct dial_address *url)
 {
-    struct attempt *a = &r->attempts[r->count++];
-    *a = (struct attempt){.url = *url, .due_ms = NEVER, .pause_ms = AGAIN_MS};
+    struct attempt *a = &r->attempts[r->count];
+    *a = (struct attempt){
+        .url = *url, .number = r->count++, .due_ms = NEVER, .pause_ms = AGAIN_MS};
     return a;
 }
 
@@ -115,7 +123,8 @@ static void
 end_silent(struct race *r, struct attempt *a, uint64_t now)
 {
     unsigned long long secs = (now - a->begun_ms + 500) / 1000;
-    bool is_dumb = a->stage == OPENING_TLS && !opening_has_heard(a->opening);
+    bool is_dumb =
+        !a->url.is_https && a->stage == OPENING_TLS && !opening_has_heard(a->opening);
     bytes_clear(&a->why);
     if (is_dumb)
         bytes_printf(&a->why,
@@ -134,8 +143,7 @@ step_attempt(struct race *r, struct attempt *a, uint64_t now)
     enum status st = opening_step(a->opening, &why);
     a->stage = opening_stage(a->opening);
     if (st == ST_OK) {
-        r->winner = a->opening;
-        a->opening = NULL;
+        r->winner = a;
     } else if (st != ST_AGAIN) {
         bytes_fini(&a->why);
         a->why = why;
@@ -156,6 +164,8 @@ begin_attempt(struct race *r, struct attempt *a, uint64_t now)
         .queue = a->url.queue,
         .ca = r->options->ca,
         .tls = r->tls,
+        .is_https = a->url.is_https,
+        .has_flags = r->options->has_flags,
     };
     a->opening = opening_new(&target);
     a->stage = OPENING_DIAL;
@@ -216,7 +226,8 @@ wait_for_some(struct race *r, uint64_t now, uint64_t wake_ms)
         fds[count] = (struct pollfd){.fd = opening_fd(o), .events = opening_events(o)};
         of[count++] = &r->attempts[i];
     }
-    if (poll(fds, count, wake_ms > now ? (int)(wake_ms - now) : 0) <= 0)
+    uint64_t wait_ms = wake_ms > now ? wake_ms - now : 0;
+    if (poll(fds, count, wait_ms < LOOK_MS ? (int)wait_ms : LOOK_MS) <= 0)
         return;
     for (nfds_t i = 0; i < count && r->winner == NULL; i++)
         if (fds[i].revents != 0)
@@ -278,6 +289,13 @@ explain(const struct race *r, struct bytes *out)
     }
 }
 
+static bool
+is_cancelled(const struct connect_options *options)
+{
+    return options->is_cancelled_cb != NULL &&
+           options->is_cancelled_cb(options->context);
+}
+
 static enum status
 run_race(struct race *r, uint64_t deadline_ms)
 {
@@ -286,7 +304,7 @@ run_race(struct race *r, uint64_t deadline_ms)
     uint64_t now = now_monotonic_ms();
     uint64_t wake_ms = look_at_all(r, now);
     while (r->winner == NULL && wake_ms != NEVER && now < deadline_ms &&
-           !interrupt_came()) {
+           !is_cancelled(r->options)) {
         wait_for_some(r, now, wake_ms < deadline_ms ? wake_ms : deadline_ms);
         now = now_monotonic_ms();
         if (r->winner == NULL)
@@ -306,34 +324,79 @@ run_race(struct race *r, uint64_t deadline_ms)
     return status;
 }
 
-enum status
-connect_any(const struct connect_options *options,
-            struct bytes *why,
-            struct wsclient **ret_client)
+/* Puts the address of that number first; the others keep their order behind it. */
+static void
+rotate(struct race *r, size_t turn)
 {
-    struct race r = {.options = options, .tls = trust_new(options->ca)};
+    for (size_t i = 0; r->count > 0 && i < turn % r->count; i++) {
+        struct attempt first = r->attempts[0];
+        memmove(r->attempts, r->attempts + 1, (r->count - 1) * sizeof first);
+        r->attempts[r->count - 1] = first;
+    }
+}
+
+static enum status
+find_winner(struct race *r, struct bytes *why)
+{
+    const struct connect_options *options = r->options;
     uint64_t deadline_ms = now_monotonic_ms() + options->timeout_ms;
     const char *at = options->urls;
     struct dial_address address;
     struct slice url;
-    if (r.tls == NULL) {
+    r->tls = trust_new(options->ca);
+    if (r->tls == NULL) {
         bytes_printf(why, "%s: there is no certificate in it, in PEM",
                      options->ca != NULL ? options->ca : "the system's store");
         return ST_CORRUPT;
     }
     while (dial_next_url(&at, &url)) /* bound: the text */
         if (dial_parse(url, &address) == NULL)
-            resolve(&r, &address);
-    enum status st = run_race(&r, deadline_ms);
-    if (st == ST_OK)
-        *ret_client = opening_take(r.winner);
-    else
-        explain(&r, why);
-    opening_free(r.winner);
-    for (size_t i = 0; i < r.count; i++) {
-        opening_free(r.attempts[i].opening);
-        bytes_fini(&r.attempts[i].why);
+            resolve(r, &address);
+    if (options->turn != NULL)
+        rotate(r, *options->turn);
+    enum status st = run_race(r, deadline_ms);
+    if (st != ST_OK)
+        explain(r, why);
+    else if (options->turn != NULL)
+        *options->turn = r->winner->number;
+    return st;
+}
+
+static void
+race_fini(struct race *r)
+{
+    for (size_t i = 0; i < r->count; i++) {
+        opening_free(r->attempts[i].opening);
+        bytes_fini(&r->attempts[i].why);
     }
-    SSL_CTX_free(r.tls);
+    SSL_CTX_free(r->tls);
+}
+
+enum status
+connect_any(const struct connect_options *options,
+            struct bytes *why,
+            struct wsclient **ret_client)
+{
+    struct race r = {.options = options};
+    enum status st = find_winner(&r, why);
+    if (st == ST_OK)
+        *ret_client = opening_take(r.winner->opening);
+    race_fini(&r);
+    return st;
+}
+
+enum status
+connect_any_tls(const struct connect_options *options,
+                struct bytes *why,
+                struct dial_address *ret_address,
+                struct ssl_st **ret_ssl)
+{
+    struct race r = {.options = options};
+    enum status st = find_winner(&r, why);
+    if (st == ST_OK) {
+        *ret_address = r.winner->url;
+        *ret_ssl = opening_take_tls(r.winner->opening);
+    }
+    race_fini(&r);
     return st;
 }

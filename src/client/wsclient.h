@@ -1,7 +1,7 @@
 /* A WebSocket client over TLS, for holdfastctl. It does not block but where it says so,
  * so that a benchmark can drive many. */
-#ifndef HF_CTL_CLIENT_WSCLIENT_H
-#define HF_CTL_CLIENT_WSCLIENT_H
+#ifndef HF_CLIENT_WSCLIENT_H
+#define HF_CLIENT_WSCLIENT_H
 
 #include "base/bytes.h"
 

@@ -1,6 +1,6 @@
 /* Trust: the certificate is looked at while it is refused: afterwards OpenSSL does not
  * have it any more. */
-#include "ctl/client/trust.h"
+#include "client/trust.h"
 
 #include <arpa/inet.h>
 #include <openssl/ssl.h>
@@ -88,14 +88,16 @@ trust_expect(struct ssl_st *ssl, const char *name, struct trust_fault *fault)
 
 void
 trust_explain(const struct trust_fault *fault,
-              const char *ca,
-              const char *name,
+              const struct trust_wanted *wanted,
               struct bytes *out)
 {
+    const char *ca = wanted->ca;
+    const char *ca_option = wanted->has_flags ? "--ca FILE" : "the option ca";
     if (fault->is_of_a_node) {
-        bytes_put_text(out,
-                       "this is the cluster port of a node, for other nodes: the URL "
-                       "wants its client port (client-listen)");
+        bytes_printf(out,
+                     "this is the cluster port of a node, for other nodes: the URL "
+                     "wants its %s",
+                     wanted->port);
         return;
     }
     switch (fault->error) {
@@ -109,22 +111,23 @@ trust_explain(const struct trust_fault *fault,
             bytes_printf(
                 out,
                 "nobody here knows who signed the server's certificate ('%s'): "
-                "pass --ca FILE, the certificate of that authority",
-                fault->signer);
+                "pass %s, the certificate of that authority",
+                fault->signer, ca_option);
         else
-            bytes_printf(
-                out,
-                "the authority in %s has not signed the server's certificate: "
-                "that was '%s', maybe a newer one of the same name; --ca wants "
-                "its certificate",
-                ca, fault->signer);
+            bytes_printf(out,
+                         "the authority in %s has not signed the server's certificate: "
+                         "that was '%s', maybe a newer one of the same name; %s wants "
+                         "its certificate",
+                         ca, fault->signer, ca_option);
         return;
     case X509_V_ERR_HOSTNAME_MISMATCH:
     case X509_V_ERR_IP_ADDRESS_MISMATCH:
         bytes_printf(out,
                      "the server's certificate is not for %s, but for %s: use such a "
-                     "name in the URL, or pass --host NAME",
-                     name, fault->names[0] != '\0' ? fault->names : "no host name");
+                     "name in the URL, or pass %s",
+                     wanted->host,
+                     fault->names[0] != '\0' ? fault->names : "no host name",
+                     wanted->has_flags ? "--host NAME" : "the option host");
         return;
     case X509_V_ERR_CERT_HAS_EXPIRED:
         bytes_put_text(out, "the server's certificate has expired: its operator renews "

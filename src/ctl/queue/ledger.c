@@ -1,6 +1,6 @@
 /* Ledger: two rings: what was asked and has no answer, and the ids that were printed
  * last. */
-#include "ctl/client/ledger.h"
+#include "ctl/queue/ledger.h"
 
 bool
 ledger_ask(struct ledger *l, const struct uuid *id)

@@ -1,11 +1,11 @@
 /* Opening: RFC 6455, client side, no extensions. */
-#include "ctl/client/opening.h"
+#include "client/opening.h"
 
 #include "base/mem.h"
 #include "base/text.h"
-#include "ctl/client/dial.h"
-#include "ctl/client/trust.h"
-#include "ctl/client/wsclient.h"
+#include "client/dial.h"
+#include "client/trust.h"
+#include "client/wsclient.h"
 
 #include <errno.h>
 #include <openssl/err.h>
@@ -120,12 +120,19 @@ judge(struct opening *o, int rc, struct bytes *why)
     o->events = what == SSL_ERROR_WANT_WRITE ? POLLOUT : POLLIN;
     if (what == SSL_ERROR_WANT_READ || what == SSL_ERROR_WANT_WRITE)
         return ST_AGAIN;
+    const struct trust_wanted wanted = {
+        .host = o->target.host,
+        .ca = o->target.ca,
+        .port = o->target.is_https ? "admin port (admin-listen)"
+                                   : "client port (client-listen)",
+        .has_flags = o->target.has_flags,
+    };
     if (o->fault.error != X509_V_OK) {
-        trust_explain(&o->fault, o->target.ca, o->target.host, why);
+        trust_explain(&o->fault, &wanted, why);
         return ST_INVALID;
     }
     bool is_end = what != SSL_ERROR_SSL || reason == SSL_R_UNEXPECTED_EOF_WHILE_READING;
-    if (is_end && !opening_has_heard(o)) {
+    if (is_end && !opening_has_heard(o) && !o->target.is_https) {
         bytes_put_text(why,
                        "the node took the connection and ended it: it knows no leader "
                        "now, or has no room");
@@ -135,10 +142,8 @@ judge(struct opening *o, int rc, struct bytes *why)
         bytes_put_text(why, "the connection broke while it was opened");
         return ST_CLOSED;
     }
-    bytes_printf(why,
-                 "what answers there is no client port of a node (client-listen): TLS "
-                 "says '%s'",
-                 ERR_reason_error_string(ERR_peek_error()));
+    bytes_printf(why, "what answers there is no %s of a node: TLS says '%s'",
+                 wanted.port, ERR_reason_error_string(ERR_peek_error()));
     return ST_INVALID;
 }
 
@@ -167,9 +172,10 @@ read_answer(const struct opening *o, struct bytes *why)
     else if (is_unknown)
         bytes_printf(why,
                      "the server has no queue for the host name %s: it begins with the "
-                     "queue's name ('queue list' on a node has them); --host gives "
+                     "queue's name ('queue list' on a node has them); %s gives "
                      "another one than the URL",
-                     o->target.host);
+                     o->target.host,
+                     o->target.has_flags ? "--host" : "the option host");
     else
         bytes_printf(why, "what answers there is no queue: '%.*s'",
                      (int)strcspn((const char *)o->in.data, "\r\n"),
@@ -219,7 +225,7 @@ opening_step(struct opening *o, struct bytes *why)
         st = step_dial(o, why);
     if (st == ST_OK && o->stage == OPENING_TLS)
         st = step_tls(o, why);
-    return st == ST_OK ? step_upgrade(o, why) : st;
+    return st == ST_OK && !o->target.is_https ? step_upgrade(o, why) : st;
 }
 
 struct wsclient *
@@ -230,4 +236,15 @@ opening_take(struct opening *o)
     o->fd = -1;
     o->ssl = NULL;
     return c;
+}
+
+struct ssl_st *
+opening_take_tls(struct opening *o)
+{
+    SSL *ssl = o->ssl;
+    (void)SSL_set_app_data(ssl, NULL);
+    (void)BIO_set_close(SSL_get_rbio(ssl), BIO_CLOSE);
+    o->fd = -1;
+    o->ssl = NULL;
+    return ssl;
 }

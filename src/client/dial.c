@@ -1,8 +1,7 @@
 /* Dial: taking URLs apart, and sockets that do not block. */
-#include "ctl/client/dial.h"
+#include "client/dial.h"
 
 #include "base/now.h"
-#include "ctl/client/interrupt.h"
 
 #include <errno.h>
 #include <netinet/in.h>
@@ -13,7 +12,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#define SCHEME     "wss://"
+#define WSS        "wss://"
+#define HTTPS      "https://"
 #define SEPARATORS ", \t\n"
 
 /* ":PORT" or nothing, up to end. */
@@ -40,9 +40,10 @@ dial_parse(struct slice url, struct dial_address *ret_address)
     if (url.size >= sizeof text)
         return "it is too long";
     (void)snprintf(text, sizeof text, "%.*s", (int)url.size, (const char *)url.data);
-    if (strncmp(text, SCHEME, strlen(SCHEME)) != 0)
-        return "it does not begin with wss://";
-    const char *host = text + strlen(SCHEME);
+    ret_address->is_https = slice_begins_with(url, HTTPS);
+    if (!ret_address->is_https && !slice_begins_with(url, WSS))
+        return "it begins with neither wss:// nor https://";
+    const char *host = text + strlen(ret_address->is_https ? HTTPS : WSS);
     const char *end = host + strcspn(host, "/?#");
     const char *bracket = *host == '[' ? memchr(host, ']', (size_t)(end - host)) : NULL;
     const char *colon = memchr(host, ':', (size_t)(end - host));
@@ -52,8 +53,10 @@ dial_parse(struct slice url, struct dial_address *ret_address)
     if (size == 0 || size >= sizeof ret_address->host || *host == '[')
         return "it has no host";
     if (memchr(host, '@', (size_t)(end - host)) != NULL)
-        return "a login does not belong there: --login-file has it";
+        return "a login does not belong in a URL";
     const char *queue = end + (*end == '/');
+    if (ret_address->is_https && queue[0] != '\0')
+        return "it has a path";
     if (strpbrk(queue, "/?#\r\n") != NULL || strlen(queue) > LIMIT_QUEUE_NAME_BYTES)
         return "its path is not the name of a queue";
     memcpy(ret_address->queue, queue, strlen(queue) + 1);
@@ -73,6 +76,13 @@ dial_next_url(const char **at, struct slice *ret_url)
 }
 
 bool
+dial_is_https(const char *urls)
+{
+    struct slice url;
+    return dial_next_url(&urls, &url) && slice_begins_with(url, HTTPS);
+}
+
+bool
 dial_wait(int fd, short events, uint64_t deadline_ms)
 {
     struct pollfd p = {.fd = fd, .events = events};
@@ -83,7 +93,7 @@ dial_wait(int fd, short events, uint64_t deadline_ms)
         int n = poll(&p, 1, (int)(deadline_ms - now));
         if (n > 0)
             return true;
-        if (n < 0 && (errno != EINTR || interrupt_came()))
+        if (n < 0 && errno != EINTR)
             return false;
     }
 }

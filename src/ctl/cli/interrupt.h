@@ -1,7 +1,7 @@
 /* Interrupt: a signal that asks to end, for commands that end with a word to the queue.
  * The first one is noted, the second ends the program. */
-#ifndef HF_CTL_CLIENT_INTERRUPT_H
-#define HF_CTL_CLIENT_INTERRUPT_H
+#ifndef HF_CTL_CLI_INTERRUPT_H
+#define HF_CTL_CLI_INTERRUPT_H
 
 #include <stdbool.h>
 
