@@ -44,7 +44,7 @@ SERVER_LIBS = src/server/libserver.a src/admin/libadmin.a src/control/libcontrol
 	src/broker/libbroker.a src/parcel/libparcel.a src/queue/libqueue.a src/base/libbase.a \
 	$(LIBEVENT_LIBS) $(LIBUV_LIBS) $(OPENSSL_LIBS) $(YAJL_LIBS) $(ZLIB_LIBS) $(INIH_LIBS) $(EXPAT_LIBS)
 CTL_LIBS = src/ctl/libctl.a src/ctl/queue/libqueue.a src/ctl/node/libnode.a src/ctl/cli/libcli.a \
-	src/client/libclient.a src/parcel/libparcel.a $(BASE_LIBS)
+	src/client/libclient.a src/protocol/http/libhttp.a src/wire/libwire.a src/parcel/libparcel.a $(BASE_LIBS)
 # What a unit test adds to one of the above: $(UNIT_LIBS) comes last.
 
 include $(srcdir)/src/base/files.mk

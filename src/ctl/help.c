@@ -73,12 +73,16 @@ where(const struct ctl_command *c)
 {
     static const char *const ways[8] = {
         [ON_MACHINE] = "On this machine.",
-        [ON_SOCKET] = "Over the control socket of a node (--socket).",
+        [ON_SOCKET] =
+            "Over the control socket of a node (--socket), or its admin port\n"
+            "(--url https://HOST:PORT or --context).",
         [ON_MACHINE | ON_SOCKET] = "On this machine and over the control socket of its "
                                    "node (--socket).",
-        [ON_WSS] = "As a client of a queue (--url or --context).",
-        [ON_SOCKET | ON_WSS] = "Over the control socket of a node (--socket), or as a "
-                               "client of a queue\n(--url or --context).",
+        [ON_WSS] = "As a client of a queue (--url wss://HOST:PORT/ or --context).",
+        [ON_SOCKET | ON_WSS] =
+            "Over the control socket of a node (--socket), its admin port "
+            "(--url https://...),\nor as a client of a queue (--url wss://...); "
+            "--context names either.",
     };
     return ways[c->ways & 7] != NULL ? ways[c->ways & 7] : "";
 }
@@ -90,7 +94,7 @@ right(const struct ctl_command *c)
     case RIGHT_ANY:
         return "For whoever may read the files.";
     case RIGHT_NODE:
-        return "For root and the group of the socket.";
+        return "For root and the group of the socket, or with an access key.";
     case RIGHT_BY_NAME:
         return "For root and the group of the socket, or by the rights in "
                "holdfast-topics(7).";
@@ -98,7 +102,8 @@ right(const struct ctl_command *c)
         return "With a login of the queue.";
     case RIGHT_ADMIN:
         return (c->ways & ON_SOCKET) != 0
-                   ? "For root and the group of the socket, or with the "
+                   ? "For root and the group of the socket, with an access key, or "
+                     "with the\n"
                      "administrator's login."
                    : "With the administrator's login of the queue.";
     }

@@ -6,23 +6,26 @@
 #include "ctl/queue/admin.h"
 #include "ctl/queue/context.h"
 #include "ctl/queue/filter.h"
+#include "ctl/queue/place.h"
 #include "ctl/table.h"
 
 #include <signal.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #define QUESTION_BYTES 256
 #define VERSION_BYTES  128
-#define CLIENT_OPTIONS (OPT(URL) | OPT(CONTEXT) | OPT(LOGIN_FILE) | OPT(CA) | OPT(HOST))
+#define CLIENT_OPTIONS                                                                 \
+    (OPT(URL) | OPT(CONTEXT) | OPT(LOGIN_FILE) | OPT(KEY_FILE) | OPT(CA) | OPT(HOST))
 
 /* Options that the command does not take. */
 static enum ctl_exit
 check_options(const struct options *o, const struct ctl_command *c)
 {
     uint64_t known = table_options(c);
+    if (c->ways == ON_WSS) /* choose_way() has better words for it */
+        known |= OPT(KEY_FILE);
     for (int i = 0; i < OPTION_IDS; i++)
         if ((o->given & ~known & UINT64_C(1) << i) != 0)
             return ctl_fail(o, CTL_USAGE, "%s%s%s does not take --%s", c->noun,
@@ -55,32 +58,56 @@ check_filter(const struct options *o, const struct ctl_command *c)
  * context in use says where the queue is; else the node here is asked, if it listens to
  * this user. */
 static bool
-is_client(const struct options *o, const struct ctl_command *c)
+is_client(const struct options *o, const struct ctl_command *c, bool has_place)
 {
-    const char *url = getenv("HOLDFAST_URL");
     if ((c->ways & ON_WSS) == 0 || (c->ways & ON_SOCKET) == 0)
         return (c->ways & ON_WSS) != 0;
-    if ((o->given & OPT(SOCKET)) != 0)
-        return false;
     if ((o->given & CLIENT_OPTIONS) != 0)
         return true;
     if ((o->given & OPT(QUEUE)) != 0) /* a login has one queue */
         return false;
-    bool has_place = (url != NULL && url[0] != '\0') || context_is_in_use();
     if (c->right == RIGHT_BY_NAME) /* it is not about the queue of that place */
         return has_place && !control_is_there(o);
     return has_place || !control_is_there(o);
 }
 
+/* The control socket, an admin port (state->https) or a queue (state->is_client). An
+ * https URL takes every command of the socket, wherever it was named. */
 static enum ctl_exit
-check_way(const struct options *o, const struct ctl_command *c)
+choose_way(const struct options *o,
+           const struct ctl_command *c,
+           struct place *place,
+           struct https_target *https)
 {
-    if ((c->ways & ON_WSS) == 0 || (o->given & OPT(SOCKET)) == 0 ||
-        (o->given & CLIENT_OPTIONS) == 0)
+    bool is_named = (o->given & CLIENT_OPTIONS) != 0;
+    if (o->socket != NULL && is_named)
+        return ctl_fail(
+            o, CTL_USAGE,
+            "--socket asks a node here, --url and what goes with it a queue "
+            "or an admin port: one of them is wanted");
+    if (o->socket != NULL || c->ways == ON_MACHINE)
         return CTL_DONE;
-    return ctl_fail(o, CTL_USAGE,
-                    "--socket asks a node, --url and what goes with it a queue: one of "
-                    "them is wanted");
+    enum ctl_exit code = place_find(o, place);
+    if (code != CTL_DONE)
+        return code;
+    bool is_https = place->url != NULL && dial_is_https(place->url);
+    if (is_https && (c->ways & ON_SOCKET) == 0)
+        return ctl_fail(
+            o, CTL_USAGE,
+            "%s is a client of a queue, and an https URL is an admin port: "
+            "give --url wss://HOST:PORT/QUEUE (client-listen) and --login-file",
+            c->noun);
+    if (!is_https && is_named && (c->ways & ON_WSS) == 0)
+        return ctl_fail(o, CTL_USAGE,
+                        "this command asks a node, not a queue: give --url "
+                        "https://HOST:PORT (admin-listen) and --key-file, or --socket");
+    code = context_check_secret(o, place->url);
+    if (code == CTL_DONE && is_https) {
+        o->state->https = https;
+        return place_get_https(o, place, https);
+    }
+    o->state->is_client = is_client(o, c, place->url != NULL);
+    return code;
 }
 
 static enum ctl_exit
@@ -103,7 +130,30 @@ agree(const struct options *o, const struct ctl_command *c, const char *first)
                        c->question, first != NULL ? first : "", at + 2);
     else
         (void)snprintf(question, sizeof question, "%s", c->question);
+    if (o->state->https != NULL) /* a context is easily forgotten */
+        ctl_note(o, "this is about the cluster at %s", o->state->https->urls);
     return ctl_confirm(o, question) ? CTL_DONE : CTL_USAGE;
+}
+
+static enum ctl_exit
+call(const struct options *o,
+     const struct ctl_command *c,
+     int argc,
+     char **argv,
+     int used)
+{
+    bool needs_run =
+        (o->given & (OPT(RATE) | OPT(NO_WAIT))) != 0 && (c->ways & ON_SOCKET) != 0;
+    if (o->state->is_client && c->wss_cb != NULL && !needs_run) {
+        enum ctl_exit code = c->wss_cb(o, argc - used, argv + used);
+        if (o->state->ask_cb == NULL) /* else it was a subscription: admin_ask() */
+            return code;
+    }
+    if (o->state->is_client)
+        o->state->ask_cb = admin_ask_remote;
+    if (c->run_cb != NULL)
+        return c->run_cb(o, argc - used, argv + used);
+    return ctl_control(o, argc, (const char *const *)argv);
 }
 
 static enum ctl_exit
@@ -113,30 +163,23 @@ run_command(const struct options *o,
             char **argv,
             int used)
 {
+    struct place place = {.url = NULL};
+    struct https_target https = {.urls = NULL};
     enum ctl_exit code = check_options(o, c);
-    o->state->is_client = is_client(o, c);
     if (code == CTL_DONE)
         code = check_arguments(o, c, argc - used);
     if (code == CTL_DONE)
         code = check_filter(o, c);
     if (code == CTL_DONE)
-        code = check_way(o, c);
+        code = choose_way(o, c, &place, &https);
     if (code == CTL_DONE)
         code = agree(o, c, argc > used ? argv[used] : NULL);
-    if (code != CTL_DONE)
-        return code;
-    bool needs_run =
-        (o->given & (OPT(RATE) | OPT(NO_WAIT))) != 0 && (c->ways & ON_SOCKET) != 0;
-    if (o->state->is_client && c->wss_cb != NULL && !needs_run) {
-        code = c->wss_cb(o, argc - used, argv + used);
-        if (o->state->ask_cb == NULL) /* else it was a subscription: admin_ask() */
-            return code;
-    }
-    if (o->state->is_client)
-        o->state->ask_cb = admin_ask_remote;
-    if (c->run_cb != NULL)
-        return c->run_cb(o, argc - used, argv + used);
-    return ctl_control(o, argc, (const char *const *)argv);
+    if (code == CTL_DONE)
+        code = call(o, c, argc, argv, used);
+    o->state->https = NULL;
+    explicit_bzero(&https, sizeof https);
+    place_fini(&place);
+    return code;
 }
 
 /* " ('queue list'?)": what may have been meant; or nothing. noun is NULL when it is

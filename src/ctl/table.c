@@ -10,9 +10,9 @@
 #include <string.h>
 
 /* Options of the ways. */
-#define SOCKET_OPTIONS (OPT(SOCKET) | OPT(TIMEOUT))
-#define WSS_OPTIONS                                                                    \
-    (OPT(URL) | OPT(LOGIN_FILE) | OPT(CA) | OPT(HOST) | OPT(CONTEXT) | OPT(TIMEOUT))
+#define PLACE_OPTIONS  (OPT(URL) | OPT(CA) | OPT(HOST) | OPT(CONTEXT) | OPT(TIMEOUT))
+#define SOCKET_OPTIONS (PLACE_OPTIONS | OPT(SOCKET) | OPT(KEY_FILE))
+#define WSS_OPTIONS    (PLACE_OPTIONS | OPT(LOGIN_FILE))
 
 static const struct ctl_noun NOUNS[] = {
     {"cluster", "look at the cluster, hand leadership over"},
@@ -29,7 +29,7 @@ static const struct ctl_noun NOUNS[] = {
     {"notices", "dead letters, ends of runs, what archives have lost"},
     {"session", "subscribers' sessions, connected and saved"},
     {"login", "the logins of a queue"},
-    {"key", "access keys, for the pull API"},
+    {"key", "access keys, for the pull API, AMQP and the admin port"},
     {"cfg", "settings of a queue"},
     {"stats", "counters of a queue"},
     {"usage", "what a queue used"},
@@ -41,7 +41,7 @@ static const struct ctl_noun NOUNS[] = {
     {"bench", "measure rate and latency"},
     {"problems", "what is wrong now, and what to do"},
     {"top", "watch nodes and queues"},
-    {"context", "addresses and logins of queues, kept under a name"},
+    {"context", "addresses with logins or an access key, kept under a name"},
     {"help", "what there is"},
     {NULL, NULL},
 };
@@ -317,7 +317,8 @@ static const struct ctl_command COMMANDS[] = {
     {.noun = "context", .verb = "use", .arguments = "NAME", .min_args = 1, .max_args = 1, .ways = ON_MACHINE,
      .help = "take this one from now on", .run_cb = ctl_context_use},
     {.noun = "context", .verb = "set", .arguments = "NAME", .min_args = 1, .max_args = 1, .ways = ON_MACHINE,
-     .options = OPT(URL) | OPT(LOGIN_FILE) | OPT(CA) | OPT(HOST), .help = "make a context, or change what is given",
+     .options = OPT(URL) | OPT(LOGIN_FILE) | OPT(KEY_FILE) | OPT(CA) | OPT(HOST),
+     .help = "make a context, or change what is given",
      .run_cb = ctl_context_set},
     {.noun = "context", .verb = "delete", .arguments = "NAME", .min_args = 1, .max_args = 1, .ways = ON_MACHINE,
      .options = OPT(YES), .help = "forget a context", .question = "Forget the context %s with its passwords?",

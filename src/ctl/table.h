@@ -8,7 +8,7 @@
 
 /* Where a command runs; a command may have more than one way. */
 #define ON_MACHINE (1u << 0) /* here */
-#define ON_SOCKET  (1u << 1) /* control socket of a node */
+#define ON_SOCKET  (1u << 1) /* control socket of a node, or its admin port */
 #define ON_WSS     (1u << 2) /* as a client of a queue */
 
 enum ctl_right {

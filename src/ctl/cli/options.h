@@ -18,11 +18,12 @@
     X(JSON, FLAG, is_json, "json", NULL, 0, 0, ALL, "one JSON document on standard output") \
     X(SOCKET, FILE, socket, "socket", "FILE", 0, 0, OWN, "control socket of a node") \
     X(TIMEOUT, NUMBER, timeout_secs, "timeout", "SECS", 1, 86400, OWN, "how long to wait for an answer (10)") \
-    X(URL, TEXT, url, "url", "URL,...", 0, 0, OWN, "wss://HOST:PORT/ of each node") \
+    X(URL, TEXT, url, "url", "URL,...", 0, 0, OWN, "wss:// or https://HOST:PORT of each node") \
     X(LOGIN_FILE, FILE, login_file, "login-file", "FILE", 0, 0, OWN, "what queue create or login rotate printed") \
+    X(KEY_FILE, FILE, key_file, "key-file", "FILE", 0, 0, OWN, "for https: what key create printed") \
     X(CA, FILE, ca, "ca", "FILE", 0, 0, OWN, "certificate authority of the server") \
-    X(HOST, TEXT, host, "host", "NAME", 0, 0, OWN, "the queue's host name, if URL has another") \
-    X(CONTEXT, TEXT, context, "context", "NAME", 0, 0, OWN, "address and logins kept by context set") \
+    X(HOST, TEXT, host, "host", "NAME", 0, 0, OWN, "the server's host name, if URL has another") \
+    X(CONTEXT, TEXT, context, "context", "NAME", 0, 0, OWN, "address and secrets kept by context set") \
     X(YES, FLAG, is_sure, "yes", NULL, 0, 0, OWN, "do not ask") \
     X(DRY_RUN, FLAG, is_dry_run, "dry-run", NULL, 0, 0, NODE, "say what would be done, and do nothing") \
     X(CONFIG, FILE, config, "config", "FILE", 0, 0, OWN, "configuration of the node") \

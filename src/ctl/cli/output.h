@@ -22,6 +22,7 @@ enum ctl_exit {
 };
 
 struct control_answer;
+struct https_target;
 struct options;
 
 /* Of one run. */
@@ -35,6 +36,7 @@ struct ctl_state {
     size_t lists_used;
     char username[129]; /* from a prompt; wiped at the end */
     char password[129];
+    struct https_target *https; /* asked in place of the control socket; or NULL */
     /* Does the work of control_ask() where no control socket is asked; or NULL. */
     enum ctl_exit (*ask_cb)(const struct options *o,
                             int argc,

@@ -12,14 +12,11 @@
 #include <fcntl.h>
 #include <libgen.h>
 #include <limits.h>
-#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
-#define BUFFER_BYTES   (256u << 10)
 #define LINE_MAX_BYTES (1u << 20)
 
 struct download {
@@ -27,7 +24,7 @@ struct download {
     const char *file;
     char partial[PATH_MAX];
     char cut[PATH_MAX]; /* one queue of it, or without secrets */
-    int socket;
+    struct control_call call;
     int fd;              /* partial */
     struct bytes buffer; /* read, not yet used */
     struct control_answer answer;
@@ -39,16 +36,12 @@ struct download {
 static enum ctl_exit
 read_more(struct download *d)
 {
-    struct pollfd p = {.fd = d->socket, .events = POLLIN};
-    int ready = poll(&p, 1, (int)(d->o->timeout_secs + 1) * 1000);
-    if (ready <= 0)
+    enum status st = control_read(d->o, &d->call, &d->buffer);
+    if (st == ST_TIMEOUT)
         return ctl_fail(d->o, CTL_TIMEOUT, "the node does not answer");
-    bytes_reserve(&d->buffer, BUFFER_BYTES);
-    ssize_t n = recv(d->socket, d->buffer.data + d->buffer.size, BUFFER_BYTES, 0);
-    if (n <= 0)
+    if (st != ST_OK)
         return ctl_fail(d->o, CTL_UNREACHABLE,
                         "the node hung up: the backup is not whole");
-    d->buffer.size += (size_t)n;
     return CTL_DONE;
 }
 
@@ -172,10 +165,8 @@ receive_end(struct download *d)
 static enum ctl_exit
 download(struct download *d, const struct options *o, const char *const words[2])
 {
-    if (d->socket >= 0)
-        (void)close(d->socket);
-    d->socket = -1;
-    enum ctl_exit code = control_begin(o, 2, words, &d->socket);
+    control_end(&d->call);
+    enum ctl_exit code = control_begin(o, 2, words, &d->call);
     if (code == CTL_DONE)
         code = read_answer(d);
     if (code != CTL_DONE)
@@ -288,7 +279,7 @@ finish(struct download *d)
 enum ctl_exit
 ctl_backup(const struct options *o, int argc, char **argv)
 {
-    struct download d = {.o = o, .file = argv[0], .socket = -1, .fd = -1};
+    struct download d = {.o = o, .file = argv[0], .fd = -1};
     (void)argc;
     if (snprintf(d.partial, sizeof d.partial, "%s.partial", d.file) >=
             (int)sizeof d.partial ||
@@ -312,8 +303,7 @@ ctl_backup(const struct options *o, int argc, char **argv)
         (void)unlink(d.partial);
         (void)unlink(d.cut);
     }
-    if (d.socket >= 0)
-        (void)close(d.socket);
+    control_end(&d.call);
     if (d.fd >= 0)
         (void)close(d.fd);
     bytes_fini(&d.buffer);

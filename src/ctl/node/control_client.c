@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/progress.h"
+#include "ctl/node/https.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -15,7 +16,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#define REPLY_MAX (16u << 20)
+#define REPLY_MAX  (16u << 20)
+#define READ_BYTES (256u << 10)
 
 static int
 dial(const char *path)
@@ -76,21 +78,43 @@ take_progress(struct bytes *reply, struct progress *progress)
     }
 }
 
+enum status
+control_read(const struct options *o, struct control_call *call, struct bytes *out)
+{
+    uint64_t timeout_ms = (o->timeout_secs + 1) * 1000;
+    if (call->https != NULL)
+        return https_read(call->https, timeout_ms, out);
+    struct pollfd p = {.fd = call->fd, .events = POLLIN};
+    if (poll(&p, 1, (int)timeout_ms) <= 0)
+        return ST_TIMEOUT;
+    bytes_reserve(out, READ_BYTES);
+    ssize_t n = recv(call->fd, out->data + out->size, READ_BYTES, 0);
+    if (n <= 0)
+        return ST_CLOSED;
+    out->size += (size_t)n;
+    return ST_OK;
+}
+
+void
+control_end(struct control_call *call)
+{
+    if (call->has_socket)
+        (void)close(call->fd);
+    https_free(call->https);
+    *call = (struct control_call){.https = NULL};
+}
+
 static enum status
-receive_reply(int fd,
-              uint64_t timeout_secs,
+receive_reply(const struct options *o,
+              struct control_call *call,
               struct progress *progress,
               struct bytes *reply)
 {
     while (reply->size == 0 || reply->data[reply->size - 1] != '\n') {
-        struct pollfd p = {.fd = fd, .events = POLLIN};
-        if (poll(&p, 1, (int)(timeout_secs * 1000)) <= 0)
-            return ST_TIMEOUT;
-        bytes_reserve(reply, 65536);
-        ssize_t n = recv(fd, reply->data + reply->size, 65536, 0);
-        if (n <= 0 || reply->size + (size_t)n > REPLY_MAX)
-            return ST_CLOSED;
-        reply->size += (size_t)n;
+        enum status st =
+            reply->size > REPLY_MAX ? ST_CLOSED : control_read(o, call, reply);
+        if (st != ST_OK)
+            return st;
         take_progress(reply, progress);
     }
     return ST_OK;
@@ -198,30 +222,44 @@ refuse_socket(const struct options *o, const char *path)
     return ctl_fail(
         o, CTL_UNREACHABLE,
         "no node answers here: holdfastd does not run, or its control-socket "
-        "is another one (--socket): %s: %s",
+        "is another one (--socket); --url https://HOST:PORT asks one elsewhere: %s: %s",
         path, strerror(error));
 }
 
-enum ctl_exit
-control_begin(const struct options *o, int argc, const char *const *argv, int *ret_fd)
+static enum ctl_exit
+ask_socket(const struct options *o,
+           const struct bytes *request,
+           struct control_call *ret_call)
 {
-    struct bytes request = {0};
     const char *path = socket_path(o);
-    for (int i = 0; i < argc; i++)
-        if (!utf8_is_valid(slice_from_text(argv[i])))
-            return ctl_fail(o, CTL_USAGE, "the argument %d is not UTF-8 text", i + 1);
     int fd = dial(path);
     if (fd < 0)
         return refuse_socket(o, path);
-    put_request(o, argc, argv, &request);
-    enum status st = send_request(fd, &request);
-    bytes_fini(&request);
-    if (st != ST_OK) {
+    if (send_request(fd, request) != ST_OK) {
         (void)close(fd);
         return ctl_fail(o, CTL_UNREACHABLE, "%s: the node hung up", path);
     }
-    *ret_fd = fd;
+    *ret_call = (struct control_call){.has_socket = true, .fd = fd};
     return CTL_DONE;
+}
+
+enum ctl_exit
+control_begin(const struct options *o,
+              int argc,
+              const char *const *argv,
+              struct control_call *ret_call)
+{
+    struct bytes request = {0};
+    for (int i = 0; i < argc; i++)
+        if (!utf8_is_valid(slice_from_text(argv[i])))
+            return ctl_fail(o, CTL_USAGE, "the argument %d is not UTF-8 text", i + 1);
+    put_request(o, argc, argv, &request);
+    enum ctl_exit code =
+        o->state->https != NULL
+            ? https_post(o, slice_of(request.data, request.size), &ret_call->https)
+            : ask_socket(o, &request, ret_call);
+    bytes_fini(&request);
+    return code;
 }
 
 enum ctl_exit
@@ -232,24 +270,25 @@ control_ask(const struct options *o,
 {
     if (o->state->ask_cb != NULL)
         return o->state->ask_cb(o, argc, argv, ret_answer);
-    int fd = -1;
+    struct control_call call = {.https = NULL};
     struct bytes reply = {0};
     struct control_answer answer = {.exit = CTL_FAILED};
-    enum ctl_exit code = control_begin(o, argc, argv, &fd);
+    enum ctl_exit code = control_begin(o, argc, argv, &call);
     if (code != CTL_DONE)
         return code;
     struct progress progress;
     ctl_progress_begin(&progress, argv[0], PROGRESS_BYTES);
-    enum status st = receive_reply(fd, o->timeout_secs + 1, &progress, &reply);
+    enum status st = receive_reply(o, &call, &progress, &reply);
     ctl_progress_end(&progress);
+    const char *node = call.https != NULL ? o->state->https->name : socket_path(o);
     if (st == ST_TIMEOUT)
-        code = ctl_fail(o, CTL_TIMEOUT, "%s: the node does not answer", socket_path(o));
+        code = ctl_fail(o, CTL_TIMEOUT, "%s: the node does not answer", node);
     else if (st != ST_OK)
-        code = ctl_fail(o, CTL_UNREACHABLE, "%s: the node hung up", socket_path(o));
+        code = ctl_fail(o, CTL_UNREACHABLE, "%s: the node hung up", node);
     else if (control_read_answer(slice_of(reply.data, reply.size), &answer) != ST_OK)
         code = ctl_fail(o, CTL_FAILED, "the node's answer cannot be read");
     bytes_fini(&reply);
-    (void)close(fd);
+    control_end(&call);
     if (code == CTL_DONE)
         *ret_answer = answer;
     else

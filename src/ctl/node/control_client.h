@@ -1,4 +1,5 @@
-/* The control socket's client: one line out, one line back. */
+/* The control socket's client: one line out, one line back. Where the run has an admin
+ * port (state->https), that stands for --socket in all that follows. */
 #ifndef HF_CTL_NODE_CONTROL_CLIENT_H
 #define HF_CTL_NODE_CONTROL_CLIENT_H
 
@@ -11,6 +12,13 @@ struct control_answer {
     struct bytes text;
     bool has_stream; /* so many bytes follow, and a line that says {"whole":true} */
     uint64_t stream_bytes;
+};
+
+/* A request whose answer is being read. All zero: none. */
+struct control_call {
+    bool has_socket;
+    int fd;
+    struct https *https;
 };
 
 /* --socket is there, and this user may write to it. */
@@ -28,7 +36,12 @@ enum ctl_exit control_ask(const struct options *o,
 enum ctl_exit control_begin(const struct options *o,
                             int argc,
                             const char *const *argv,
-                            int *ret_fd) MUST_USE;
+                            struct control_call *ret_call) MUST_USE;
+/* Appends what the node says next. ST_TIMEOUT after --timeout; ST_CLOSED. */
+enum status control_read(const struct options *o,
+                         struct control_call *call,
+                         struct bytes *out) MUST_USE;
+void control_end(struct control_call *call); /* hangs up, and leaves none */
 /* What has been read begins with a line that says how far the command is. */
 bool control_is_progress(const struct bytes *b);
 /* An answer's line taken apart. ST_INVALID: it is none. */

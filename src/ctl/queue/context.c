@@ -27,6 +27,7 @@ void
 context_fini(struct context *c)
 {
     bytes_fini(&c->logins);
+    explicit_bzero(&c->key, sizeof c->key);
 }
 
 enum ctl_exit
@@ -35,6 +36,20 @@ context_check_urls(const struct options *o, const char *urls)
     char why[768];
     const char *fault = connect_check_urls(urls, why, sizeof why);
     return fault == NULL ? CTL_DONE : ctl_fail(o, CTL_USAGE, "%s", fault);
+}
+
+enum ctl_exit
+context_check_secret(const struct options *o, const char *urls)
+{
+    bool is_https = urls != NULL && dial_is_https(urls);
+    if (is_https && o->login_file != NULL)
+        return ctl_fail(o, CTL_USAGE,
+                        "--login-file is for a queue (wss://): an admin port "
+                        "(https://) wants an access key, --key-file");
+    if (!is_https && o->key_file != NULL)
+        return ctl_fail(o, CTL_USAGE,
+                        "--key-file is for an admin port: --url https://HOST:PORT");
+    return CTL_DONE;
 }
 
 static enum ctl_exit
@@ -196,6 +211,8 @@ context_load(const struct options *o, const char *name, struct context *ret_cont
         const struct json_member *logins = json_find(&parsed, "logins");
         if (logins != NULL && logins->type == JSON_OBJECT)
             bytes_put_slice(&c.logins, logins->value);
+        const struct json_member *key = json_find(&parsed, "key");
+        is_good = is_good && (key == NULL || admin_key_parse(key->value, &c.key));
         if (!is_good)
             code = ctl_fail(o, CTL_FAILED, "%s: is no context", path);
     }
@@ -208,7 +225,7 @@ context_load(const struct options *o, const char *name, struct context *ret_cont
     return code;
 }
 
-/* is_whole: with the logins; without: "logins" has the roles only. */
+/* is_whole: with the secrets; without: "logins" has the roles only, "key" its id. */
 static void
 put_context(struct json_writer *w, const struct context *c, bool is_whole)
 {
@@ -218,6 +235,13 @@ put_context(struct json_writer *w, const struct context *c, bool is_whole)
         json_put_string(w, "ca", c->ca);
     if (c->host[0] != '\0')
         json_put_string(w, "host", c->host);
+    if (c->key.id[0] != '\0') {
+        json_object_begin(w, "key");
+        json_put_string(w, "id", c->key.id);
+        if (is_whole)
+            json_put_string(w, "secret", c->key.secret);
+        json_object_end(w);
+    }
     if (is_whole && c->logins.size > 0)
         json_put_raw(w, "logins", slice_of(c->logins.data, c->logins.size));
     if (is_whole)
@@ -338,6 +362,8 @@ print_context(const struct options *o, const struct context *c)
         bytes_printf(&text, "\nhost    %s", c->host);
     if (c->ca[0] != '\0')
         bytes_printf(&text, "\nca      %s", c->ca);
+    if (c->key.id[0] != '\0')
+        bytes_printf(&text, "\nkey     %s", c->key.id);
     bytes_put_text(&text, "\nlogins ");
     for (size_t i = 0; i < LOGIN_ROLES; i++)
         if (login_of_role(slice_of(c->logins.data, c->logins.size), login_role(i),
@@ -414,9 +440,12 @@ change_context(const struct options *o, struct context *c)
         return ctl_fail_file(o, o->ca);
     if (o->ca != NULL && !copy_text(path, c->ca, sizeof c->ca))
         return ctl_fail(o, CTL_USAGE, "--ca is too long, or no text");
-    if (o->login_file != NULL)
-        return login_merge_file(o, o->login_file, &c->logins);
-    return CTL_DONE;
+    code = context_check_secret(o, c->url);
+    if (code == CTL_DONE && o->login_file != NULL)
+        code = login_merge_file(o, o->login_file, &c->logins);
+    if (code == CTL_DONE && o->key_file != NULL)
+        code = admin_key_read(o, o->key_file, &c->key);
+    return code;
 }
 
 enum ctl_exit

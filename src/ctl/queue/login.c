@@ -6,8 +6,8 @@
 #include "client/connect.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
-#include "ctl/queue/context.h"
 #include "ctl/queue/login_file.h"
+#include "ctl/queue/place.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,10 +19,7 @@
 struct target {
     const char *role;
     bool is_watched; /* wsclient_watch */
-    const char *url; /* borrowed from options, environment or context */
-    const char *ca;
-    const char *host;
-    struct context context;
+    struct place place;
     struct login login;
 };
 
@@ -79,7 +76,8 @@ find_login(const struct options *o, const char *role, struct target *t)
 {
     const char *username = getenv("HOLDFAST_USERNAME");
     const char *password = getenv("HOLDFAST_PASSWORD");
-    struct slice kept = slice_of(t->context.logins.data, t->context.logins.size);
+    struct slice kept =
+        slice_of(t->place.context.logins.data, t->place.context.logins.size);
     if (o->login_file != NULL)
         return login_of_file(o, o->login_file, role, &t->login);
     if (o->context != NULL && login_of_role(kept, role, &t->login))
@@ -96,43 +94,16 @@ find_login(const struct options *o, const char *role, struct target *t)
     return login_from_prompt(o, role, &t->login);
 }
 
-/* "" is NULL. */
-static const char *
-or_null(const char *text)
-{
-    return text != NULL && text[0] != '\0' ? text : NULL;
-}
-
-static const char *
-first_of(const char *a, const char *b, const char *c)
-{
-    return a != NULL ? a : b != NULL ? b : c;
-}
-
-/* A context is looked at when it is named, or when nothing else says where the queue
- * is: its passwords never go to an address that is not its own unless both were named.
- */
 static enum ctl_exit
 find_place(const struct options *o, struct target *t)
 {
-    const char *url = or_null(getenv("HOLDFAST_URL"));
-    enum ctl_exit code = CTL_DONE;
-    if (o->context != NULL || (o->url == NULL && url == NULL)) {
-        code = context_load(o, o->context, &t->context);
-        if (code == CTL_NOT_FOUND && o->context == NULL)
-            return ctl_fail(
-                o, CTL_USAGE,
-                "where is the queue? Give --url, --context or HOLDFAST_URL; what "
-                "administrators ask, root can ask a node (--socket)");
-        if (code != CTL_DONE)
-            return code;
-    }
-    /* Without --context there is a context only when the environment has no address. */
-    t->url = first_of(o->url, or_null(t->context.url), url);
-    t->ca = first_of(o->ca, or_null(t->context.ca), or_null(getenv("HOLDFAST_CA")));
-    t->host =
-        first_of(o->host, or_null(t->context.host), or_null(getenv("HOLDFAST_HOST")));
-    return CTL_DONE;
+    enum ctl_exit code = place_find(o, &t->place);
+    if (code == CTL_DONE && t->place.url == NULL)
+        return ctl_fail(
+            o, CTL_USAGE,
+            "where is the queue? Give --url, --context or HOLDFAST_URL; what "
+            "administrators ask, root can ask a node (--socket)");
+    return code;
 }
 
 void
@@ -140,11 +111,12 @@ login_put_place(const struct options *o, struct bytes *out)
 {
     struct target t = {.role = NULL};
     enum ctl_exit code = find_place(o, &t);
-    if (code == CTL_DONE && t.context.name[0] != '\0')
-        bytes_printf(out, "the queue of the context %s", t.context.name);
+    if (code == CTL_DONE && t.place.context.name[0] != '\0')
+        bytes_printf(out, "the queue of the context %s", t.place.context.name);
     else if (code == CTL_DONE)
-        bytes_printf(out, "the queue at %s", t.host != NULL ? t.host : t.url);
-    context_fini(&t.context);
+        bytes_printf(out, "the queue at %s",
+                     t.place.host != NULL ? t.place.host : t.place.url);
+    place_fini(&t.place);
 }
 
 static enum ctl_exit
@@ -196,15 +168,13 @@ connect_to(const struct options *o,
 {
     struct bytes why = {0};
     const struct connect_options options = {
-        .urls = t->url,
-        .ca = t->ca,
-        .host = t->host,
+        .urls = t->place.url,
+        .ca = t->place.ca,
+        .host = t->place.host,
         .timeout_ms = o->timeout_secs * 1000,
         .has_flags = true,
     };
-    enum ctl_exit code = context_check_urls(o, t->url);
-    if (code == CTL_DONE)
-        code = ctl_check_file(o, t->ca);
+    enum ctl_exit code = place_check(o, &t->place);
     if (code != CTL_DONE)
         return code;
     enum status st = connect_any(&options, &why, ret_client);
@@ -232,7 +202,7 @@ login_connect(const struct options *o,
         code = connect_to(o, &t, &c);
     if (code == CTL_DONE)
         code = log_in(c, o, &t, extra, &reply);
-    context_fini(&t.context);
+    place_fini(&t.place);
     explicit_bzero(&t.login, sizeof t.login);
     if (ret_reply != NULL)
         *ret_reply = reply;

@@ -122,7 +122,8 @@ START_TEST(options_are_those_of_the_row_of_its_ways_and_of_all)
     const struct ctl_command *c = table_find(2, words, &used);
     ck_assert_ptr_nonnull(c);
     ck_assert(table_options(c) ==
-              (OPT(JSON) | OPT(HELP) | OPT(SOCKET) | OPT(TIMEOUT) | OPT(TIER)));
+              (OPT(JSON) | OPT(HELP) | OPT(SOCKET) | OPT(TIMEOUT) | OPT(URL) | OPT(CA) |
+               OPT(HOST) | OPT(CONTEXT) | OPT(KEY_FILE) | OPT(TIER)));
 }
 END_TEST
 
