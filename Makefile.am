@@ -84,6 +84,7 @@ include $(srcdir)/tests/trace/files.mk
 include $(srcdir)/tests/sim/files.mk
 include $(srcdir)/tests/fuzz/files.mk
 include $(srcdir)/tests/bench/files.mk
+include $(srcdir)/tests/clients/files.mk
 include $(srcdir)/tests/drills/files.mk
 include $(srcdir)/deploy/files.mk
 

@@ -113,9 +113,11 @@ end_attempt(struct race *r, struct attempt *a, enum status status, uint64_t now)
     opening_free(a->opening);
     a->opening = NULL;
     a->status = status;
-    a->due_ms = is_passing ? now + a->pause_ms : NEVER;
+    a->due_ms = is_passing && !r->options->is_one_try ? now + a->pause_ms : NEVER;
     a->pause_ms = 2 * a->pause_ms < AGAIN_MOST_MS ? 2 * a->pause_ms : AGAIN_MOST_MS;
     r->next_ms = now; /* no reason to wait with the next one */
+    if (is_passing && r->options->is_one_try)
+        r->count = r->next;
 }
 
 /* It has not answered, and is given up. */
@@ -312,6 +314,7 @@ run_race(struct race *r, uint64_t deadline_ms)
     }
     if (r->winner != NULL)
         return ST_OK;
+    r->count = r->next; /* of the others there is nothing to tell */
     for (size_t i = 0; i < r->count; i++) {
         struct attempt *a = &r->attempts[i];
         if (a->opening != NULL)
@@ -357,8 +360,9 @@ find_winner(struct race *r, struct bytes *why)
     enum status st = run_race(r, deadline_ms);
     if (st != ST_OK)
         explain(r, why);
-    else if (options->turn != NULL)
-        *options->turn = r->winner->number;
+    if (options->turn != NULL && r->count > 0)
+        *options->turn =
+            st == ST_OK ? r->winner->number : r->attempts[r->count - 1].number;
     return st;
 }
 

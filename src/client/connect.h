@@ -18,8 +18,12 @@ struct connect_options {
     const char *host; /* of the queue; NULL: that of each URL */
     uint64_t timeout_ms;
     /* The number of the address to begin with, which becomes that of the one that
-     * answered. One more is the next address. NULL: the first. */
+     * answered, or else was tried last. One more is the next address.
+     * NULL: the first. */
     size_t *turn;
+    /* The caller makes its own pauses: once a node has taken a connection and ended it,
+     * no more are begun. */
+    bool is_one_try;
     bool has_flags; /* advice names holdfastctl's options, not the library's */
     /* Asked at least ten times a second; true ends it like the time. May be NULL. */
     bool (*is_cancelled_cb)(void *context);
@@ -30,7 +34,7 @@ struct connect_options {
 const char *connect_check_urls(const char *urls, char *ret_why, size_t size) MUST_USE;
 /* While the cluster has no leader it goes round until the time is over. Else it fails
  * as soon as all have; why gets a line for people with the cause of each. ST_NOTLEADER;
- * or of the one that got furthest: ST_CLOSED, ST_INVALID, ST_DENIED as in opening.h,
+ * or of the one that got furthest: a status of opening_step(), or
  * ST_TIMEOUT. ST_CORRUPT: there is no certificate in the file of ca. */
 enum status connect_any(const struct connect_options *options,
                         struct bytes *why,

@@ -1,8 +1,64 @@
-# The way to a queue: addresses, TLS, WebSocket. Knows no command and no option: to be a client library one day.
+# libholdfast, the client library in C. Read holdfast.h, then client.h and link.h; connect.h and wsclient.h are the
+# connection layer below them. holdfastctl links libclient.a, in which it can reach that layer too.
 noinst_LIBRARIES += src/client/libclient.a
 src_client_libclient_a_SOURCES = \
+	src/client/client.c src/client/client.h \
 	src/client/connect.c src/client/connect.h \
+	src/client/consumer.c \
 	src/client/dial.c src/client/dial.h \
+	src/client/fields.c src/client/fields.h \
+	src/client/held.c src/client/held.h \
+	src/client/holdfast.c \
+	src/client/link.c src/client/link.h \
+	src/client/logins.c src/client/logins.h \
+	src/client/message.c src/client/message.h \
 	src/client/opening.c src/client/opening.h \
+	src/client/publisher.c src/client/publisher.h \
 	src/client/trust.c src/client/trust.h \
 	src/client/wsclient.c src/client/wsclient.h
+
+# What is installed: the same with what it needs of src/base, linked into one object in which only holdfast_* stays
+# global. So no name of ours can collide with one of the application, in the static library either.
+noinst_LIBRARIES += src/client/libpic.a
+src_client_libpic_a_SOURCES = $(src_client_libclient_a_SOURCES) src/client/memory.c \
+	src/base/bytes.c src/base/file.c src/base/json_number.c src/base/json_walk.c src/base/json_write.c \
+	src/base/now.c src/base/text.c src/base/tree.c
+src_client_libpic_a_CFLAGS = $(AM_CFLAGS) -fPIC -fno-lto -fno-semantic-interposition
+
+src/client/libholdfast.o: src/client/libpic.a
+	$(AM_V_GEN)$(CC) -r -nostdlib -o $@.all -Wl,--whole-archive src/client/libpic.a -Wl,--no-whole-archive && \
+	    $(OBJCOPY) --wildcard --keep-global-symbol='holdfast_*' $@.all $@ && rm $@.all
+
+include_HEADERS = src/client/holdfast.h
+lib_LIBRARIES = src/client/libholdfast.a
+src_client_libholdfast_a_SOURCES =
+src_client_libholdfast_a_LIBADD = src/client/libholdfast.o
+
+# The number goes up, here and in deploy/debian, when a structure that applications allocate changes.
+LIBHOLDFAST_SONAME = libholdfast.so.0
+sharedexecdir = $(libdir)
+sharedexec_DATA = src/client/$(LIBHOLDFAST_SONAME)
+src/client/$(LIBHOLDFAST_SONAME): src/client/libholdfast.o
+	$(AM_V_CCLD)$(CC) -shared -Wl,-soname,$(LIBHOLDFAST_SONAME) -Wl,-z,relro,-z,now $(HF_SANITIZE) -pthread \
+	    $(CFLAGS) $(LDFLAGS) -o $@ src/client/libholdfast.o $(OPENSSL_LIBS)
+
+pkgconfigdir = $(libdir)/pkgconfig
+pkgconfig_DATA = src/client/holdfast.pc
+src/client/holdfast.pc: $(srcdir)/src/client/holdfast.pc.in Makefile
+	$(AM_V_GEN)$(MKDIR_P) src/client && sed -e 's|@prefix[@]|$(prefix)|' -e 's|@libdir[@]|$(libdir)|' \
+	    -e 's|@includedir[@]|$(includedir)|' -e 's|@version[@]|$(VERSION)|' $(srcdir)/src/client/holdfast.pc.in >$@
+
+install-exec-hook:
+	ln -sf $(LIBHOLDFAST_SONAME) "$(DESTDIR)$(libdir)/libholdfast.so"
+uninstall-hook:
+	rm -f "$(DESTDIR)$(libdir)/libholdfast.so"
+
+# Without the server and its tool.
+.PHONY: install-library
+install-library: install-includeHEADERS install-libLIBRARIES install-pkgconfigDATA install-sharedexecDATA
+	$(MAKE) $(AM_MAKEFLAGS) install-exec-hook
+	$(MKDIR_P) "$(DESTDIR)$(mandir)/man3"
+	$(INSTALL_DATA) $(srcdir)/man/libholdfast.3 "$(DESTDIR)$(mandir)/man3/"
+
+CLEANFILES += $(sharedexec_DATA) $(pkgconfig_DATA)
+EXTRA_DIST += src/client/README.md src/client/holdfast.pc.in

@@ -180,7 +180,7 @@ read_answer(const struct opening *o, struct bytes *why)
         bytes_printf(why, "what answers there is no queue: '%.*s'",
                      (int)strcspn((const char *)o->in.data, "\r\n"),
                      (const char *)o->in.data);
-    return ST_DENIED;
+    return is_unknown ? ST_NOTFOUND : ST_DENIED;
 }
 
 static enum status

@@ -43,7 +43,8 @@ bool opening_has_heard(const struct opening *o); /* a byte of the server */
 /* ST_AGAIN: it goes on when the socket is ready. ST_OK: it is open, opening_take() has
  * it. Else it is over, and why gets one line for people. ST_NOTLEADER: taken and ended
  * before a word was said; ST_CLOSED: no connection, or it broke; ST_INVALID: what
- * answers is not what was looked for; ST_DENIED: an answer that is no upgrade. */
+ * answers is not what was looked for; ST_NOTFOUND: no such queue;
+ * ST_DENIED: another answer that is no upgrade. */
 enum status opening_step(struct opening *o, struct bytes *why) MUST_USE;
 /* The open connection, the caller's from now on; o is still to be freed. */
 struct wsclient *opening_take(struct opening *o);

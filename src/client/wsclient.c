@@ -19,7 +19,6 @@
 
 #define READ_BYTES   65536
 #define RECORD_BYTES 16384
-#define QUIET_MS     2000        /* then a ping, and as long again for the answer */
 #define FRAME_MAX    (16u << 20) /* a message of 1 MiB can be six when escaped */
 
 struct wsclient {
@@ -32,10 +31,41 @@ struct wsclient {
     uint32_t mask;
     uint16_t close_code;
     bool is_closed;
-    bool is_watched;
-    bool is_pinged;    /* nothing came since the ping */
-    uint64_t quiet_ms; /* since when nothing came, or since the ping; 0: it did */
+    bool has_heard;
 };
+
+static const struct {
+    uint16_t code;
+    bool is_refusal;
+    const char *text;
+} CLOSES[] = {
+    {1002, true, "what it got was no WebSocket"},
+    {1007, true, "the message is no UTF-8 text"},
+    {1008, true, "the message did not come whole in time (message-timeout-secs)"},
+    {WSCLIENT_TOO_LONG, true, "the message is too long for the queue (max-ws-msg-len)"},
+    {1011, true, "it could not put the message together"},
+    {1000, false, "it ended the session"},
+    {1005, false, "it said nothing"},
+    {1006, false, "the leader changed, or the node stopped"},
+};
+
+const char *
+wsclient_close_text(uint16_t code)
+{
+    for (size_t i = 0; i < sizeof CLOSES / sizeof CLOSES[0]; i++)
+        if (CLOSES[i].code == code)
+            return CLOSES[i].text;
+    return "it did not say why";
+}
+
+bool
+wsclient_is_refusal(uint16_t code)
+{
+    for (size_t i = 0; i < sizeof CLOSES / sizeof CLOSES[0]; i++)
+        if (CLOSES[i].code == code)
+            return CLOSES[i].is_refusal;
+    return false;
+}
 
 /* Reads what is there. ST_AGAIN: nothing. */
 static enum status
@@ -51,8 +81,7 @@ read_more(struct wsclient *c)
     int n = SSL_read(c->ssl, c->in.data + c->in.size, READ_BYTES);
     if (n > 0) {
         c->in.size += (size_t)n;
-        c->is_pinged = false;
-        c->quiet_ms = 0;
+        c->has_heard = true;
         return ST_OK;
     }
     int why = SSL_get_error(c->ssl, n);
@@ -168,6 +197,8 @@ wsclient_flush(struct wsclient *c)
             int why = SSL_get_error(c->ssl, n);
             if (why == SSL_ERROR_WANT_WRITE || why == SSL_ERROR_WANT_READ)
                 return ST_AGAIN;
+            while (read_more(c) == ST_OK)
+                ; /* bound: what came before it broke, maybe with a close frame */
             c->is_closed = true;
             return ST_CLOSED;
         }
@@ -243,30 +274,17 @@ wsclient_receive(struct wsclient *c, struct slice *ret_payload)
 }
 
 void
-wsclient_watch(struct wsclient *c)
+wsclient_ping(struct wsclient *c)
 {
-    c->is_watched = true;
+    send_frame(c, 9, slice_of(NULL, 0));
 }
 
-/* Nothing is there to be read: pings when that lasts. False: the server is gone.
- * ret_next_ms: when to come again. */
-static bool
-look_after(struct wsclient *c, uint64_t *ret_next_ms)
+bool
+wsclient_take_heard(struct wsclient *c)
 {
-    uint64_t now = now_monotonic_ms();
-    if (!c->is_watched)
-        return true;
-    if (c->quiet_ms == 0)
-        c->quiet_ms = now;
-    if (now >= c->quiet_ms + QUIET_MS) {
-        if (c->is_pinged)
-            return false;
-        send_frame(c, 9, slice_of(NULL, 0));
-        c->is_pinged = true;
-        c->quiet_ms = now;
-    }
-    *ret_next_ms = c->quiet_ms + QUIET_MS;
-    return true;
+    bool has_heard = c->has_heard;
+    c->has_heard = false;
+    return has_heard;
 }
 
 enum status
@@ -277,24 +295,11 @@ wsclient_wait(struct wsclient *c, uint64_t timeout_ms, struct slice *ret_payload
         enum status st = flush_until(c, deadline_ms);
         if (st == ST_TIMEOUT)
             return st;
-        if (st != ST_OK) { /* a close frame may have come before it broke */
-            c->is_closed = false;
-            while (read_more(c) == ST_OK)
-                ; /* bound: what came */
-            c->is_closed = true;
-        }
         st = wsclient_receive(c, ret_payload);
         if (st != ST_AGAIN)
             return st;
-        uint64_t next_ms = deadline_ms;
-        c->is_closed = !look_after(c, &next_ms);
-        if (c->is_closed || c->out.size > 0) /* a ping or a pong */
-            continue;
-        if (next_ms > deadline_ms)
-            next_ms = deadline_ms;
-        if (!dial_wait(c->fd, POLLIN, next_ms) &&
-            (next_ms == deadline_ms ||
-             now_monotonic_ms() < next_ms)) /* or a signal came */
+        bool owes_pong = c->out.size > 0;
+        if (!owes_pong && !dial_wait(c->fd, POLLIN, deadline_ms))
             return ST_TIMEOUT;
     }
 }

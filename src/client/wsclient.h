@@ -1,12 +1,13 @@
-/* A WebSocket client over TLS, for holdfastctl. It does not block but where it says so,
+/* A WebSocket client over TLS. It does not block but where it says so,
  * so that a benchmark can drive many. */
 #ifndef HF_CLIENT_WSCLIENT_H
 #define HF_CLIENT_WSCLIENT_H
 
 #include "base/bytes.h"
 
-struct wsclient;
+#define WSCLIENT_TOO_LONG 1009 /* a close code */
 
+struct wsclient;
 struct ssl_st;
 
 /* Of a connection that is open (connect.h); takes fd and ssl. rest: what came after
@@ -16,16 +17,19 @@ void wsclient_free(struct wsclient *c); /* closes; NULL is fine */
 int wsclient_fd(const struct wsclient *c);
 /* Queues one masked text or binary frame. */
 void wsclient_send(struct wsclient *c, struct slice payload, bool is_text);
-/* Writes what it can. ST_OK: all is written; ST_AGAIN: some waits; ST_CLOSED. */
+/* Writes what it can. ST_OK: all is written; ST_AGAIN: some waits; ST_CLOSED: what
+ * came before the end can still be received. */
 enum status wsclient_flush(struct wsclient *c) MUST_USE;
 /* The next message; borrowed until the next call. ST_AGAIN: none yet; ST_CLOSED: the
  * server closed (close_code then, 1006 without one). Pings are answered inside. */
 enum status wsclient_receive(struct wsclient *c, struct slice *ret_payload) MUST_USE;
-/* From now on wsclient_wait() notices when the server is gone without a word: it pings
- * a silent one, and takes the connection for closed when nothing comes
- * (holdfast-protocol(7), "Silence"). */
-void wsclient_watch(struct wsclient *c);
+void wsclient_ping(struct wsclient *c); /* queues one */
+/* Whether any byte has come since this was asked last. */
+bool wsclient_take_heard(struct wsclient *c);
 uint16_t wsclient_close_code(const struct wsclient *c);
+/* What a close code means, for people; and whether it blames what the client sent. */
+const char *wsclient_close_text(uint16_t code);
+bool wsclient_is_refusal(uint16_t code);
 /* Flushes and waits for the next message until the timeout: ST_TIMEOUT. */
 enum status wsclient_wait(struct wsclient *c,
                           uint64_t timeout_ms,

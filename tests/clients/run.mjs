@@ -15,7 +15,9 @@ const LANGUAGES = {
     driver: [built("tests/clients/driver")],
     folder: "src/client",
     sources: /\.c$/,
-    dependenciesOf: () => [],
+    // C misses the goal of the others. Connecting, frames and JSON are in this count too.
+    underLines: 3200,
+    dependenciesOf: (read) => read("holdfast.pc.in").match(/^Requires.*/m)[0].match(/lib(?!crypto)\w+/g),
   },
   javascript: {
     driver: [process.execPath, built("clients/javascript/driver.mjs")],

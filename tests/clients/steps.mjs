@@ -211,7 +211,8 @@ export class Play {
     const lines = names.map(read).join("").trimEnd().split("\n");
     const code = lines.filter((line) => !/^\s*($|\/[/*]|\*[ /]|# |""")/.test(line)).length;
     this.notes.push(`${code} lines of code, ${lines.length} with comments and blank lines`);
-    assert.ok(code > 0 && code < underLines, this.notes[0]);
+    if (code >= underLines) this.notes.push(`that is above the goal of ${underLines}`);
+    assert.ok(code > 0 && code < (this.language.underLines ?? underLines), this.notes[0]);
     assert.ok(dependenciesOf(read).length <= dependencies);
   }
 

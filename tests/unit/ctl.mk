@@ -3,9 +3,7 @@ tests_unit_test_ctl_SOURCES = \
 	tests/unit/ctl/main.c \
 	tests/unit/ctl/suites.h \
 	tests/unit/ctl/test_answer.c \
-	tests/unit/ctl/test_dial.c \
 	tests/unit/ctl/test_exit.c \
-	tests/unit/ctl/test_ledger.c \
 	tests/unit/ctl/test_login.c \
 	tests/unit/ctl/test_options.c \
 	tests/unit/ctl/test_progress.c \

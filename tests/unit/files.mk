@@ -24,3 +24,4 @@ include $(srcdir)/tests/unit/node.mk
 include $(srcdir)/tests/unit/control.mk
 include $(srcdir)/tests/unit/server.mk
 include $(srcdir)/tests/unit/ctl.mk
+include $(srcdir)/tests/unit/client.mk

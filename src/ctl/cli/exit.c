@@ -1,29 +1,14 @@
-/* Exit: a table of close codes; all other kinds are few. */
+/* Exit: each kind of failure has one function that knows its code. */
 #include "ctl/cli/exit.h"
 
 #include "base/text.h"
+#include "client/wsclient.h"
 #include "ctl/cli/answer.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
 #include <unistd.h>
-
-static const struct {
-    uint16_t code;
-    enum ctl_exit exit;
-    const char *text;
-} CLOSES[] = {
-    {1002, CTL_REFUSED, "what it got was no WebSocket"},
-    {1007, CTL_REFUSED, "the message is no UTF-8 text"},
-    {1008, CTL_REFUSED,
-     "the message did not come whole in time (message-timeout-secs)"},
-    {1009, CTL_REFUSED, "the message is too long for the queue (max-ws-msg-len)"},
-    {1011, CTL_REFUSED, "it could not put the message together"},
-    {1000, CTL_UNREACHABLE, "it ended the session"},
-    {1005, CTL_UNREACHABLE, "it said nothing"},
-    {1006, CTL_UNREACHABLE, "the leader changed, or the node stopped"},
-};
 
 enum ctl_exit
 exit_of_errno(int error)
@@ -71,19 +56,7 @@ exit_of_reply(uint16_t code)
 enum ctl_exit
 exit_of_close(uint16_t code)
 {
-    for (size_t i = 0; i < sizeof CLOSES / sizeof CLOSES[0]; i++)
-        if (CLOSES[i].code == code)
-            return CLOSES[i].exit;
-    return CTL_UNREACHABLE;
-}
-
-const char *
-exit_close_text(uint16_t code)
-{
-    for (size_t i = 0; i < sizeof CLOSES / sizeof CLOSES[0]; i++)
-        if (CLOSES[i].code == code)
-            return CLOSES[i].text;
-    return "it did not say why";
+    return wsclient_is_refusal(code) ? CTL_REFUSED : CTL_UNREACHABLE;
 }
 
 enum ctl_exit
@@ -96,7 +69,8 @@ exit_of_connect(enum status status)
         return CTL_FAILED;
     case ST_NOTLEADER: /* taken, and ended before a word was said */
         return CTL_NO_LEADER;
-    case ST_DENIED: /* an answer, but no WebSocket */
+    case ST_NOTFOUND: /* no such queue */
+    case ST_DENIED:   /* an answer, but no WebSocket */
         return CTL_REFUSED;
     case ST_TIMEOUT:
         return CTL_TIMEOUT;
@@ -124,6 +98,14 @@ ctl_check_file(const struct options *o, const char *path)
 }
 
 enum ctl_exit
+ctl_fail_code(const struct options *o, uint16_t code, struct slice reason)
+{
+    return ctl_fail(o, code == 0 ? CTL_FAILED : exit_of_reply(code),
+                    "the queue refused with code %u: %.*s", code, (int)reason.size,
+                    (const char *)reason.data);
+}
+
+enum ctl_exit
 ctl_fail_refused(const struct options *o, const struct json_object *reply)
 {
     const struct json_member *m = json_find(reply, "reason");
@@ -131,9 +113,7 @@ ctl_fail_refused(const struct options *o, const struct json_object *reply)
     struct bytes reason = {0};
     if (m != NULL && json_unescape(m->value, &reason) != ST_OK)
         bytes_clear(&reason);
-    enum ctl_exit exit = code == 0 ? CTL_FAILED : exit_of_reply(code);
-    (void)ctl_fail(o, exit, "the queue refused with code %u: %.*s", code,
-                   (int)reason.size, (const char *)reason.data);
+    enum ctl_exit exit = ctl_fail_code(o, code, slice_of(reason.data, reason.size));
     bytes_fini(&reason);
     return exit;
 }
@@ -148,6 +128,23 @@ ctl_fail_reply(const struct options *o,
     if (status == ST_TIMEOUT)
         return ctl_fail(o, CTL_TIMEOUT, "no answer in time: %s", unsure);
     return ctl_fail(o, exit, "the server closed the connection (code %u): %s%s%s",
-                    close_code, exit_close_text(close_code),
+                    close_code, wsclient_close_text(close_code),
                     exit == CTL_REFUSED ? "" : "; ", exit == CTL_REFUSED ? "" : unsure);
+}
+
+void
+ctl_note_outage(const struct options *o, const char *why)
+{
+    if (o->reconnect_secs != 0)
+        ctl_note(o, "the connection broke: %s; connecting again, for %llu s at most",
+                 why, (unsigned long long)o->reconnect_secs);
+}
+
+enum ctl_exit
+ctl_fail_outage(const struct options *o, enum ctl_exit code, const char *why)
+{
+    if (o->reconnect_secs == 0)
+        return ctl_fail(o, code, "the connection broke: %s", why);
+    return ctl_fail(o, code, "no connection for %llu s (--reconnect): %s",
+                    (unsigned long long)o->reconnect_secs, why);
 }

@@ -15,7 +15,6 @@ enum ctl_exit exit_of_reply(uint16_t code);
 /* A close code that says what was wrong is a refusal; without one, or with another, the
  * connection broke. */
 enum ctl_exit exit_of_close(uint16_t code);
-const char *exit_close_text(uint16_t code); /* never NULL */
 /* What connect_any() returned. */
 enum ctl_exit exit_of_connect(enum status status);
 
@@ -26,11 +25,17 @@ enum ctl_exit ctl_check_file(const struct options *o, const char *path) MUST_USE
 /* The queue refused, and its reply says why. */
 enum ctl_exit ctl_fail_refused(const struct options *o,
                                const struct json_object *reply);
+enum ctl_exit
+ctl_fail_code(const struct options *o, uint16_t code, struct slice reason);
 /* No reply came: status is ST_TIMEOUT or that of a connection that ended with
  * close_code. unsure: what is not known now ("it may have been done"). */
 enum ctl_exit ctl_fail_reply(const struct options *o,
                              enum status status,
                              uint16_t close_code,
                              const char *unsure);
+/* Of commands with --reconnect: a connection broke; and none could be made in time. */
+void ctl_note_outage(const struct options *o, const char *why);
+enum ctl_exit
+ctl_fail_outage(const struct options *o, enum ctl_exit code, const char *why);
 
 #endif

@@ -1,15 +1,19 @@
 /* Interrupt: a handler that sets a flag; poll() and the like end with it. */
 #include "ctl/cli/interrupt.h"
 
+#include "client/holdfast.h"
+
 #include <signal.h>
 #include <stddef.h>
 
 static volatile sig_atomic_t has_come;
+static struct holdfast *_Atomic to_stop;
 
 static void
 end_cb(int number)
 {
     has_come = 1;
+    holdfast_stop(to_stop);
     (void)signal(number, SIG_DFL);
 }
 
@@ -20,6 +24,12 @@ interrupt_catch(void)
     (void)sigaction(SIGINT, &action, NULL);
     (void)sigaction(SIGTERM, &action, NULL);
     (void)sigaction(SIGHUP, &action, NULL);
+}
+
+void
+interrupt_stops(struct holdfast *client)
+{
+    to_stop = client;
 }
 
 bool

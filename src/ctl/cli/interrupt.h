@@ -5,7 +5,11 @@
 
 #include <stdbool.h>
 
+struct holdfast;
+
 void interrupt_catch(void); /* SIGINT, SIGTERM and SIGHUP from now on */
 bool interrupt_came(void);
+/* The signal also stops this client; NULL: none any more. */
+void interrupt_stops(struct holdfast *client);
 
 #endif

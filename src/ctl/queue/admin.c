@@ -24,7 +24,7 @@ admin_begin(struct admin *a, const struct options *o)
     if (o->queue != NULL)
         return ctl_fail(o, CTL_USAGE,
                         "--queue goes with --socket: a login has one queue");
-    return login_connect(o, "admin", "", NULL, &a->client);
+    return login_connect(o, "admin", "", &a->client);
 }
 
 void

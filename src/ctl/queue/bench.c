@@ -267,7 +267,7 @@ connect_all(struct bench *b)
         w->is_publisher = i >= o->subscribers;
         enum ctl_exit code =
             login_connect(o, w->is_publisher ? "publisher" : "subscriber",
-                          w->is_publisher ? "" : extra, NULL, &w->client);
+                          w->is_publisher ? "" : extra, &w->client);
         if (code != CTL_DONE)
             return code;
         w->sent_us = mem_calloc(o->window, sizeof *w->sent_us);

@@ -9,8 +9,8 @@ enum ctl_exit ctl_pub(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_sub(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_bench(const struct options *o, int argc, char **argv);
 
-/* Appends a publish request made of options; cmd: the administrator's command, NULL for
- * a publisher. Without --binary body must be valid UTF-8. */
+/* Appends a publish request made of options; cmd: the administrator's command.
+ * Without --binary body must be valid UTF-8. */
 void publish_text(const struct options *o,
                   const char *cmd,
                   struct slice body,

@@ -5,10 +5,11 @@
 #include "ctl/queue/admin.h"
 
 #include "base/calendar.h"
+#include "base/now.h"
 #include "base/text.h"
 #include "ctl/cli/answer.h"
+#include "ctl/cli/exit.h"
 #include "ctl/cli/terminal.h"
-#include "ctl/queue/reconnect.h"
 
 #include <poll.h>
 #include <stdio.h>
@@ -16,6 +17,8 @@
 #include <time.h>
 
 #define AFTER_NEWEST    INT64_MAX
+#define AGAIN_MS        100 /* after a break; doubled with each try */
+#define AGAIN_MOST_MS   2000
 #define FOLLOW_PAUSE_MS 1000
 
 struct reading {
@@ -170,23 +173,36 @@ try_page(const struct options *o, struct reading *r, bool is_anew)
     return code;
 }
 
+/* A wrong login stays wrong; all else may be because the cluster is not whole. */
+static bool
+may_pass(enum ctl_exit code)
+{
+    return code == CTL_UNREACHABLE || code == CTL_NO_LEADER || code == CTL_TIMEOUT ||
+           code == CTL_REFUSED;
+}
+
 /* Through a failover, or a restart of the node that is asked. */
 static enum ctl_exit
 next_page(const struct options *o, struct reading *r)
 {
-    struct reconnect again;
     if (try_page(o, r, false) == CTL_DONE)
         return CTL_DONE;
-    reconnect_begin(&again, o, o->state->hushed);
-    while (reconnect_wait(&again)) { /* bound: --reconnect */
-        again.code = try_page(o, r, true);
-        if (again.code == CTL_DONE)
+    uint64_t end_ms = now_monotonic_ms() + 1000 * o->reconnect_secs;
+    uint64_t pause_ms = AGAIN_MS;
+    enum ctl_exit code = CTL_UNREACHABLE;
+    ctl_note_outage(o, o->state->hushed);
+    while (now_monotonic_ms() + pause_ms < end_ms) {
+        (void)poll(NULL, 0, (int)pause_ms);
+        pause_ms = 2 * pause_ms < AGAIN_MOST_MS ? 2 * pause_ms : AGAIN_MOST_MS;
+        code = try_page(o, r, true);
+        if (code == CTL_DONE)
             return CTL_DONE;
-        if (again.code == CTL_FAILED) /* what a node says while it stops */
-            again.code = CTL_UNREACHABLE;
-        (void)snprintf(again.why, sizeof again.why, "%s", o->state->hushed);
+        if (code == CTL_FAILED) /* what a node says while it stops */
+            code = CTL_UNREACHABLE;
+        if (!may_pass(code))
+            return ctl_fail(o, code, "cannot connect again: %s", o->state->hushed);
     }
-    return again.code;
+    return ctl_fail_outage(o, code, o->state->hushed);
 }
 
 static enum ctl_exit

@@ -10,10 +10,9 @@ src_ctl_queue_libqueue_a_SOURCES = \
 	src/ctl/queue/context.c src/ctl/queue/context.h \
 	src/ctl/queue/events.c \
 	src/ctl/queue/filter.c src/ctl/queue/filter.h \
-	src/ctl/queue/ledger.c src/ctl/queue/ledger.h \
+	src/ctl/queue/library.c src/ctl/queue/library.h \
 	src/ctl/queue/login.c src/ctl/queue/login.h \
 	src/ctl/queue/login_file.c src/ctl/queue/login_file.h \
 	src/ctl/queue/place.c src/ctl/queue/place.h \
 	src/ctl/queue/pub.c \
-	src/ctl/queue/reconnect.c src/ctl/queue/reconnect.h \
 	src/ctl/queue/sub.c

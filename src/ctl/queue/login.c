@@ -7,21 +7,12 @@
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 #include "ctl/queue/login_file.h"
-#include "ctl/queue/place.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <termios.h>
 #include <unistd.h>
-
-/* Where the queue is and who asks. */
-struct target {
-    const char *role;
-    bool is_watched; /* wsclient_watch */
-    struct place place;
-    struct login login;
-};
 
 /* A line from the terminal; false at its end. */
 static bool
@@ -72,7 +63,7 @@ login_from_prompt(const struct options *o, const char *role, struct login *login
 }
 
 static enum ctl_exit
-find_login(const struct options *o, const char *role, struct target *t)
+find_login(const struct options *o, const char *role, struct login_target *t)
 {
     const char *username = getenv("HOLDFAST_USERNAME");
     const char *password = getenv("HOLDFAST_PASSWORD");
@@ -95,7 +86,7 @@ find_login(const struct options *o, const char *role, struct target *t)
 }
 
 static enum ctl_exit
-find_place(const struct options *o, struct target *t)
+find_place(const struct options *o, struct login_target *t)
 {
     enum ctl_exit code = place_find(o, &t->place);
     if (code == CTL_DONE && t->place.url == NULL)
@@ -109,7 +100,7 @@ find_place(const struct options *o, struct target *t)
 void
 login_put_place(const struct options *o, struct bytes *out)
 {
-    struct target t = {.role = NULL};
+    struct login_target t = {.role = NULL};
     enum ctl_exit code = find_place(o, &t);
     if (code == CTL_DONE && t.place.context.name[0] != '\0')
         bytes_printf(out, "the queue of the context %s", t.place.context.name);
@@ -122,9 +113,8 @@ login_put_place(const struct options *o, struct bytes *out)
 static enum ctl_exit
 log_in(struct wsclient *c,
        const struct options *o,
-       const struct target *t,
-       const char *extra,
-       struct login_reply *ret_reply)
+       const struct login_target *t,
+       const char *extra)
 {
     struct bytes text = {.is_secret = true};
     struct json_writer w;
@@ -134,16 +124,11 @@ log_in(struct wsclient *c,
     bool is_copy = o->is_copy && strcmp(role, "admin") != 0;
     json_write_begin(&w, &text);
     json_object_begin(&w, NULL);
-    json_put_string(&w, "username", t->login.username);
-    json_put_string(&w, "password", t->login.password);
-    json_put_string(&w, "role", role);
-    json_put_string(&w, "queuetype", is_copy ? "copy" : "distribute");
+    login_put(&w, &t->login, role, is_copy);
     bytes_put_text(&text, extra);
     json_object_end(&w);
     wsclient_send(c, slice_of(text.data, text.size), true);
     bytes_fini(&text);
-    if (t->is_watched)
-        wsclient_watch(c);
     enum status st = wsclient_wait(c, o->timeout_secs * 1000, &reply);
     if (st != ST_OK)
         return ctl_fail_reply(o, st, wsclient_close_code(c), "no reply to the login");
@@ -153,17 +138,13 @@ log_in(struct wsclient *c,
         code = ctl_fail(o, CTL_FAILED, "the reply to the login cannot be read");
     else if (answer_code(&parsed) != 0)
         code = ctl_fail_refused(o, &parsed);
-    else if (!answer_copy_text(&parsed, "sessionid", ret_reply->session,
-                               sizeof ret_reply->session))
-        code = ctl_fail(o, CTL_FAILED, "the session's id cannot be read");
-    ret_reply->code = answer_code(&parsed);
     json_object_fini(&parsed);
     return code;
 }
 
 static enum ctl_exit
 connect_to(const struct options *o,
-           const struct target *t,
+           struct login_target *t,
            struct wsclient **ret_client)
 {
     struct bytes why = {0};
@@ -172,6 +153,7 @@ connect_to(const struct options *o,
         .ca = t->place.ca,
         .host = t->place.host,
         .timeout_ms = o->timeout_secs * 1000,
+        .turn = &t->turn,
         .has_flags = true,
     };
     enum ctl_exit code = place_check(o, &t->place);
@@ -186,26 +168,35 @@ connect_to(const struct options *o,
 }
 
 enum ctl_exit
+login_reach(const struct options *o,
+            struct login_target *t,
+            struct wsclient **ret_client)
+{
+    enum ctl_exit code = find_place(o, t);
+    if (code == CTL_DONE)
+        code = find_login(o, t->role, t);
+    return code == CTL_DONE ? connect_to(o, t, ret_client) : code;
+}
+
+void
+login_target_fini(struct login_target *t)
+{
+    place_fini(&t->place);
+    explicit_bzero(&t->login, sizeof t->login);
+}
+
+enum ctl_exit
 login_connect(const struct options *o,
               const char *role,
               const char *extra,
-              struct login_reply *ret_reply,
               struct wsclient **ret_client)
 {
-    struct target t = {.role = role, .is_watched = ret_reply != NULL};
-    struct login_reply reply = {.code = 0};
+    struct login_target t = {.role = role};
     struct wsclient *c = NULL;
-    enum ctl_exit code = find_place(o, &t);
+    enum ctl_exit code = login_reach(o, &t, &c);
     if (code == CTL_DONE)
-        code = find_login(o, role, &t);
-    if (code == CTL_DONE)
-        code = connect_to(o, &t, &c);
-    if (code == CTL_DONE)
-        code = log_in(c, o, &t, extra, &reply);
-    place_fini(&t.place);
-    explicit_bzero(&t.login, sizeof t.login);
-    if (ret_reply != NULL)
-        *ret_reply = reply;
+        code = log_in(c, o, &t, extra);
+    login_target_fini(&t);
     if (code == CTL_DONE)
         *ret_client = c;
     else

@@ -3,13 +3,16 @@
 #ifndef HF_CTL_QUEUE_LOGIN_H
 #define HF_CTL_QUEUE_LOGIN_H
 
+#include "client/logins.h"
 #include "client/wsclient.h"
-#include "ctl/cli/options.h"
+#include "ctl/queue/place.h"
 
-/* What the queue said to a login. */
-struct login_reply {
-    uint16_t code;    /* 0: success, or no reply */
-    char session[37]; /* of a subscriber; else empty */
+/* Where the queue is and who asks. */
+struct login_target {
+    const char *role;
+    struct place place;
+    struct login login;
+    size_t turn; /* the address that answered */
 };
 
 /* Where login_connect() goes, in words: "the queue at HOST", "the queue of the context
@@ -18,12 +21,17 @@ void login_put_place(const struct options *o, struct bytes *out);
 /* Connects and logs in; extra is put after the login's fields (",\"capacity\":5" or
  * ""). Address and login are the first that is there of: options, --context, the
  * environment (HOLDFAST_URL, _CA, _HOST, _USERNAME, _PASSWORD), the context in use, a
- * prompt. CTL_DONE, or what to exit with; it was said then. With ret_reply the
- * connection is one that is to last, and is watched (wsclient_watch). */
+ * prompt. CTL_DONE, or what to exit with; it was said then. */
 enum ctl_exit login_connect(const struct options *o,
                             const char *role,
                             const char *extra,
-                            struct login_reply *ret_reply,
+
                             struct wsclient **ret_client) MUST_USE;
+/* The same up to the login, which is found but not sent. Of t only the role is set
+ * before; login_target_fini() is due in any case. */
+enum ctl_exit login_reach(const struct options *o,
+                          struct login_target *t,
+                          struct wsclient **ret_client) MUST_USE;
+void login_target_fini(struct login_target *t);
 
 #endif

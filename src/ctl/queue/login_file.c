@@ -1,132 +1,10 @@
-/* Login file: whatever form a file has, it becomes the JSON that 'queue create --json'
- * prints; mistakes in it are named, because people write such files by hand. */
+/* Login file: mistakes in it are named, because people write such files by hand. */
 #include "ctl/queue/login_file.h"
 
-#include "base/file.h"
-#include "base/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 
 #include <string.h>
-
-#define FILE_MAX 65536
-
-const char *
-login_role(size_t i)
-{
-    static const char *const roles[LOGIN_ROLES] = {"publisher", "subscriber", "admin"};
-    return roles[i];
-}
-
-static bool
-get_object(struct slice text, const char *key, struct slice *ret_value)
-{
-    struct json_object o;
-    bool is_found = false;
-    json_object_init(&o);
-    if (answer_parse(text, &o)) {
-        const struct json_member *m = json_find(&o, key);
-        if (m != NULL && m->type == JSON_OBJECT) {
-            *ret_value = m->value;
-            is_found = true;
-        }
-    }
-    json_object_fini(&o);
-    return is_found;
-}
-
-/* What login rotate printed is one login that says its role. */
-static bool
-is_of_role(struct slice text, const char *role)
-{
-    struct json_object o;
-    char named[16] = "";
-    json_object_init(&o);
-    bool is_it = answer_parse(text, &o) &&
-                 answer_copy_text(&o, "role", named, sizeof named) &&
-                 strcmp(named, role) == 0;
-    json_object_fini(&o);
-    return is_it;
-}
-
-bool
-login_of_role(struct slice text, const char *role, struct login *ret_login)
-{
-    struct json_object o;
-    struct login login = {.username = ""};
-    (void)get_object(text, "logins", &text);
-    if (!get_object(text, role, &text) && !is_of_role(text, role))
-        return false;
-    json_object_init(&o);
-    bool is_good =
-        answer_parse(text, &o) &&
-        answer_copy_text(&o, "username", login.username, sizeof login.username) &&
-        answer_copy_text(&o, "password", login.password, sizeof login.password) &&
-        login.username[0] != '\0' && json_find(&o, "password") != NULL;
-    json_object_fini(&o);
-    if (is_good)
-        *ret_login = login;
-    explicit_bzero(&login, sizeof login);
-    return is_good;
-}
-
-/* The next word of a line; *rest is moved past it. Empty at the end. */
-static struct slice
-next_word(struct slice *rest)
-{
-    const uint8_t *at = rest->data;
-    const uint8_t *end = slice_end(*rest);
-    while (at < end && *at == ' ')
-        at++;
-    const uint8_t *begin = at;
-    while (at < end && *at != ' ' && *at != '\r')
-        at++;
-    *rest = slice_of(at, (size_t)(end - at));
-    return slice_of(begin, (size_t)(at - begin));
-}
-
-/* "ROLE username NAME password SECRET", as a member. */
-static bool
-put_line(struct json_writer *w, struct slice line)
-{
-    struct slice role = next_word(&line);
-    bool is_login = slice_equal(next_word(&line), slice_from_text("username"));
-    struct slice username = next_word(&line);
-    is_login &= slice_equal(next_word(&line), slice_from_text("password"));
-    struct slice password = next_word(&line);
-    for (size_t i = 0; i < LOGIN_ROLES && is_login && password.size > 0; i++) {
-        if (!slice_equal(role, slice_from_text(login_role(i))))
-            continue;
-        json_object_begin(w, login_role(i));
-        json_put_text(w, "username", username);
-        json_put_text(w, "password", password);
-        json_object_end(w);
-        return true;
-    }
-    return false;
-}
-
-/* What queue create and login rotate print for people becomes what they print with
- * --json. False: there is no login in it. */
-static bool
-read_lines(struct bytes *text)
-{
-    struct bytes out = {.is_secret = true};
-    struct json_writer w;
-    bool is_found = false;
-    json_write_begin(&w, &out);
-    json_object_begin(&w, NULL);
-    for (size_t at = 0; at < text->size;) { /* bound: the text */
-        const uint8_t *end = memchr(text->data + at, '\n', text->size - at);
-        size_t size = end != NULL ? (size_t)(end - text->data) - at : text->size - at;
-        is_found |= put_line(&w, slice_of(text->data + at, size));
-        at += size + 1;
-    }
-    json_object_end(&w);
-    bytes_fini(text);
-    *text = out;
-    return is_found;
-}
 
 /* --- What is wrong with a file --- */
 
@@ -230,20 +108,12 @@ put_roles(struct slice text, struct bytes *out)
 static enum ctl_exit
 read_file(const struct options *o, const char *path, struct bytes *out)
 {
-    struct json_object parsed;
-    out->is_secret = true;
-    enum status st = file_read(path, FILE_MAX, out);
+    enum status st = login_read_file(path, out);
     if (st == ST_IO)
         return ctl_fail_file(o, path);
-    json_object_init(&parsed);
-    bool is_json = st == ST_OK && answer_parse(slice_of(out->data, out->size), &parsed);
-    json_object_fini(&parsed);
-    bool is_good =
-        is_json || (st == ST_OK && utf8_is_valid(slice_of(out->data, out->size)) &&
-                    read_lines(out));
     struct bytes why = {0};
     enum ctl_exit code = CTL_DONE;
-    if (!is_good)
+    if (st != ST_OK)
         code = ctl_fail(o, CTL_FAILED,
                         "%s: there is no login in it: what 'queue create' or "
                         "'login rotate' printed is wanted",

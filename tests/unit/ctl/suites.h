@@ -5,9 +5,7 @@
 #include <check.h>
 
 Suite *answer_suite(void);
-Suite *dial_suite(void);
 Suite *exit_suite(void);
-Suite *ledger_suite(void);
 Suite *login_suite(void);
 Suite *options_suite(void);
 Suite *progress_suite(void);

@@ -1,0 +1,86 @@
+/* The life of a client: connect, stop, close. */
+#include "client/holdfast.h"
+
+#include "base/list.h"
+#include "base/now.h"
+#include "client/link.h"
+#include "client/publisher.h"
+
+#include <errno.h>
+#include <sys/eventfd.h>
+
+/* A link that only finds out whether the queue can be reached. */
+struct probe {
+    struct link link;
+    struct holdfast_error *error;
+    int code;
+};
+
+static void
+probe_failed_cb(struct link *l, const struct holdfast_error *why)
+{
+    struct probe *p = CONTAINER_OF(l, struct probe, link);
+    p->code = client_fail(p->error, why->code, "%s", why->reason);
+    l->is_over = true;
+}
+
+static int
+reach_queue(struct holdfast *client, struct holdfast_error *error)
+{
+    static const struct link_role role = {.give_up_cb = probe_failed_cb};
+    struct probe p = {.link = {.client = client, .role = &role, .is_needed = true},
+                      .error = error};
+    client_lock(client);
+    int code = link_start(&p.link, error);
+    client_unlock(client);
+    if (code != 0)
+        return code;
+    link_join(&p.link);
+    return p.code;
+}
+
+int
+holdfast_connect(const struct holdfast_options *options,
+                 struct holdfast **ret_client,
+                 struct holdfast_error *error)
+{
+    struct holdfast *client = NULL;
+    int code = client_create(options, &client, error);
+    if (code != 0)
+        return code;
+    code = reach_queue(client, error);
+    if (code == 0)
+        *ret_client = client;
+    else
+        client_destroy(client);
+    return code;
+}
+
+/* Takes no lock, since a signal may have interrupted its holder. */
+void
+holdfast_stop(struct holdfast *client)
+{
+    int saved_errno = errno;
+    uint64_t never = CLIENT_NEVER;
+    if (client != NULL && atomic_compare_exchange_strong(
+                              &client->close_by_ms, &never,
+                              now_monotonic_ms() + client->options.close_timeout_ms))
+        (void)eventfd_write(client->stop_fd, 1);
+    errno = saved_errno;
+}
+
+int
+holdfast_close(struct holdfast *client, struct holdfast_error *error)
+{
+    if (client == NULL)
+        return 0;
+    holdfast_stop(client);
+    publisher_close(client->publisher);
+    bool has_left_undone = client->has_left_undone;
+    client_destroy(client);
+    if (has_left_undone)
+        return client_fail(
+            error, HOLDFAST_TIMEOUT,
+            "the time to close ran out before all publishes and acks were confirmed");
+    return 0;
+}

@@ -1,0 +1,137 @@
+/* Logins: whatever form a file has, it becomes the JSON that 'queue create --json'
+ * prints. */
+#include "client/logins.h"
+
+#include "base/file.h"
+#include "base/text.h"
+#include "client/fields.h"
+
+#include <string.h>
+
+#define FILE_MAX 65536
+
+const char *
+login_role(size_t i)
+{
+    static const char *const roles[LOGIN_ROLES] = {"publisher", "subscriber", "admin"};
+    return roles[i];
+}
+
+/* f becomes its member of that name, if that is an object. */
+static bool
+descend(struct fields *f, const char *key)
+{
+    const struct slice *object = fields_find(f, key, JSON_OBJECT);
+    return object != NULL && fields_parse(f, *object);
+}
+
+/* One login: it says its role, as login rotate prints it, or has nothing beside name
+ * and password. */
+static bool
+is_of_role(const struct fields *f, const char *role)
+{
+    const struct slice *named = fields_find(f, "role", JSON_STRING);
+    return named != NULL ? slice_equal(*named, slice_from_text(role)) : f->count == 2;
+}
+
+bool
+login_of_role(struct slice text, const char *role, struct login *ret_login)
+{
+    struct fields f;
+    struct login login = {.username = ""};
+    if (!fields_parse(&f, text))
+        return false;
+    (void)descend(&f, "logins");
+    bool is_good = (descend(&f, role) || is_of_role(&f, role)) &&
+                   fields_copy(&f, "username", login.username, sizeof login.username) &&
+                   fields_copy(&f, "password", login.password, sizeof login.password) &&
+                   login.username[0] != '\0';
+    if (is_good)
+        *ret_login = login;
+    explicit_bzero(&login, sizeof login);
+    return is_good;
+}
+
+void
+login_put(struct json_writer *w,
+          const struct login *login,
+          const char *role,
+          bool is_copy)
+{
+    json_put_string(w, "username", login->username);
+    json_put_string(w, "password", login->password);
+    json_put_string(w, "role", role);
+    json_put_string(w, "queuetype", is_copy ? "copy" : "distribute");
+}
+
+/* The next word of a line; *rest is moved past it. Empty at the end. */
+static struct slice
+next_word(struct slice *rest)
+{
+    const uint8_t *at = rest->data;
+    const uint8_t *end = slice_end(*rest);
+    while (at < end && *at == ' ')
+        at++;
+    const uint8_t *begin = at;
+    while (at < end && *at != ' ' && *at != '\r')
+        at++;
+    *rest = slice_of(at, (size_t)(end - at));
+    return slice_of(begin, (size_t)(at - begin));
+}
+
+/* "ROLE username NAME password SECRET", as a member. */
+static bool
+put_line(struct json_writer *w, struct slice line)
+{
+    struct slice role = next_word(&line);
+    bool is_login = slice_equal(next_word(&line), slice_from_text("username"));
+    struct slice username = next_word(&line);
+    is_login &= slice_equal(next_word(&line), slice_from_text("password"));
+    struct slice password = next_word(&line);
+    for (size_t i = 0; i < LOGIN_ROLES && is_login && password.size > 0; i++) {
+        if (!slice_equal(role, slice_from_text(login_role(i))))
+            continue;
+        json_object_begin(w, login_role(i));
+        json_put_text(w, "username", username);
+        json_put_text(w, "password", password);
+        json_object_end(w);
+        return true;
+    }
+    return false;
+}
+
+/* What queue create and login rotate print for people becomes what they print with
+ * --json. False: there is no login in it. */
+static bool
+read_lines(struct bytes *text)
+{
+    struct bytes out = {.is_secret = true};
+    struct json_writer w;
+    bool is_found = false;
+    json_write_begin(&w, &out);
+    json_object_begin(&w, NULL);
+    for (size_t at = 0; at < text->size;) { /* bound: the text */
+        const uint8_t *end = memchr(text->data + at, '\n', text->size - at);
+        size_t size = end != NULL ? (size_t)(end - text->data) - at : text->size - at;
+        is_found |= put_line(&w, slice_of(text->data + at, size));
+        at += size + 1;
+    }
+    json_object_end(&w);
+    bytes_fini(text);
+    *text = out;
+    return is_found;
+}
+
+enum status
+login_read_file(const char *path, struct bytes *out)
+{
+    struct fields f;
+    out->is_secret = true;
+    enum status st = file_read(path, FILE_MAX, out);
+    if (st != ST_OK)
+        return st == ST_IO ? ST_IO : ST_INVALID;
+    struct slice text = slice_of(out->data, out->size);
+    return fields_parse(&f, text) || (utf8_is_valid(text) && read_lines(out))
+               ? ST_OK
+               : ST_INVALID;
+}

@@ -1,0 +1,266 @@
+/* Message: only what differs from the server's defaults is written, so that a cluster
+ * of a low level, or a copy queue, takes all that it can. */
+#include "client/message.h"
+
+#include "base/json_walk.h"
+#include "base/list.h"
+#include "base/text.h"
+#include "client/client.h"
+#include "client/fields.h"
+#include "client/wsclient.h"
+
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+#define FRAME_MOST_BYTES (1u << 20) /* the highest max-ws-msg-len */
+#define DEDUPID_BYTES    18         /* random ones, before base64 */
+#define TYPE_BINARY      2
+#define TRACEPARENT      "traceparent"
+
+/* --- Out --- */
+
+static struct slice
+body_of(const struct holdfast_publication *m)
+{
+    return m->text != NULL ? slice_from_text(m->text) : slice_of(m->body, m->size);
+}
+
+static bool
+is_text(const char *text)
+{
+    return text != NULL && utf8_is_valid(slice_from_text(text));
+}
+
+/* For a frame that is no UTF-8 the server would end the connection, not just refuse. */
+static const char *
+find_fault(const struct holdfast_publication *m)
+{
+    const char *labels[] = {m->key, m->dedupid, m->kind, m->topic, m->traceparent};
+    if (m->body != NULL ? m->text != NULL : m->size > 0)
+        return "a message has either text, or body and size";
+    if (!m->is_binary && !utf8_is_valid(body_of(m)))
+        return "the body is not UTF-8 text: set is_binary";
+    for (size_t i = 0; i < sizeof labels / sizeof labels[0]; i++)
+        if (labels[i] != NULL && !is_text(labels[i]))
+            return "key, dedupid, kind, topic and traceparent must be UTF-8 text";
+    for (size_t i = 0; i < m->attribute_count; i++)
+        if (!is_text(m->attributes[i].name) || !is_text(m->attributes[i].value))
+            return "the name and the value of an attribute must be UTF-8 text";
+    return NULL;
+}
+
+static void
+put_number(struct json_writer *w, const char *key, uint32_t value)
+{
+    if (value != 0)
+        json_put_u64(w, key, value);
+}
+
+static void
+put_string(struct json_writer *w, const char *key, const char *value)
+{
+    if (value != NULL)
+        json_put_string(w, key, value);
+}
+
+static void
+put_body(struct json_writer *w, struct slice body, bool is_binary)
+{
+    struct bytes encoded = {0};
+    if (is_binary)
+        json_put_u64(w, "type", TYPE_BINARY);
+    if (is_binary && body.size > 0) {
+        base64_encode(body, bytes_extend(&encoded, base64_encoded_size(body.size)));
+        body = slice_of(encoded.data, encoded.size);
+    }
+    json_put_text(w, "body", body);
+    bytes_fini(&encoded);
+}
+
+void
+message_put(struct json_writer *w, const struct holdfast_publication *m)
+{
+    put_body(w, body_of(m), m->is_binary);
+    if (m->durability != 0)
+        json_put_i64(w, "durability",
+                     m->durability == HOLDFAST_ZERO ? 0 : m->durability);
+    put_number(w, "delay", m->delay_secs);
+    put_number(w, "ttl", m->ttl_secs);
+    put_number(w, "priority", m->priority);
+    put_string(w, "publisherkey", m->key);
+    put_string(w, "dedupid", m->dedupid);
+    put_string(w, "kind", m->kind);
+    put_string(w, "topic", m->topic);
+    if (m->attribute_count == 0 && m->traceparent == NULL)
+        return;
+    json_object_begin(w, "attributes");
+    for (size_t i = 0; i < m->attribute_count; i++)
+        if (m->traceparent == NULL || strcmp(m->attributes[i].name, TRACEPARENT) != 0)
+            json_put_string(w, m->attributes[i].name, m->attributes[i].value);
+    put_string(w, TRACEPARENT, m->traceparent);
+    json_object_end(w);
+}
+
+bool
+message_gets_dedupid(const struct holdfast_publication *m, bool is_copy)
+{
+    if (m->dedupid != NULL)
+        return m->dedupid[0] != '\0';
+    return !is_copy && m->durability != HOLDFAST_ZERO;
+}
+
+int
+message_fail_too_large(struct holdfast_error *error)
+{
+    return client_fail(error, HOLDFAST_TOO_LARGE, "%s",
+                       wsclient_close_text(WSCLIENT_TOO_LONG));
+}
+
+int
+message_make_request(const struct holdfast_publication *m,
+                     bool has_dedupid,
+                     struct bytes *out,
+                     struct holdfast_error *error)
+{
+    struct holdfast_publication whole = *m;
+    uint8_t noise[DEDUPID_BYTES];
+    char dedupid[DEDUPID_BYTES / 3 * 4 + 1] = "";
+    struct json_writer w;
+    const char *fault = find_fault(m);
+    if (fault != NULL)
+        return client_fail(error, HOLDFAST_INVALID, "%s", fault);
+    if (body_of(m).size > FRAME_MOST_BYTES)
+        return message_fail_too_large(error);
+    if (!has_dedupid) {
+        whole.dedupid = NULL;
+    } else if (m->dedupid == NULL) {
+        if (getentropy(noise, sizeof noise) != 0)
+            return client_fail(error, HOLDFAST_SYSTEM, "getentropy: %s",
+                               strerror(errno));
+        base64_encode(slice_of(noise, sizeof noise), (uint8_t *)dedupid);
+        whole.dedupid = dedupid;
+    }
+    json_write_begin(&w, out);
+    json_object_begin(&w, NULL);
+    message_put(&w, &whole);
+    json_object_end(&w);
+    return out->size > FRAME_MOST_BYTES ? message_fail_too_large(error) : 0;
+}
+
+/* --- In --- */
+
+/* A string of the frame, unescaped; NULL for NULL. */
+static const char *
+keep_text(struct delivery *d, const struct slice *raw)
+{
+    size_t begin = d->texts.size;
+    if (raw == NULL)
+        return NULL;
+    json_unescape_loosely(*raw, &d->texts);
+    bytes_put_u8(&d->texts, 0);
+    return (const char *)d->texts.data + begin;
+}
+
+/* It is the first of the texts. */
+static bool
+keep_body(struct delivery *d, struct slice raw)
+{
+    struct bytes encoded = {0};
+    json_unescape_loosely(raw, d->message.is_binary ? &encoded : &d->texts);
+    bool is_good =
+        !d->message.is_binary ||
+        base64_decode(slice_of(encoded.data, encoded.size), &d->texts) == ST_OK;
+    bytes_fini(&encoded);
+    d->message.size = d->texts.size;
+    bytes_put_u8(&d->texts, 0);
+    d->message.body = (const char *)d->texts.data;
+    return is_good;
+}
+
+static void
+keep_attributes(struct delivery *d, struct slice object)
+{
+    struct json_walk walk;
+    struct json_item item;
+    json_walk_begin(&walk, object);
+    (void)json_walk_next(&walk, &item);    /* the object itself */
+    while (json_walk_next(&walk, &item)) { /* bound: its members */
+        if (item.type == JSON_OBJECT || item.type == JSON_ARRAY)
+            json_walk_skip(&walk);
+        if (item.type != JSON_STRING)
+            continue;
+        struct holdfast_attribute a = {keep_text(d, &item.key),
+                                       keep_text(d, &item.raw)};
+        bytes_put(&d->attributes, &a, sizeof a);
+        d->message.attribute_count++;
+        if (strcmp(a.name, TRACEPARENT) == 0)
+            d->message.traceparent = a.value;
+    }
+    d->message.attributes = (const void *)d->attributes.data;
+}
+
+bool
+delivery_init(struct delivery *d, const char *json)
+{
+    struct holdfast_message *m = &d->message;
+    struct fields f;
+    *d = (struct delivery){.message.json = json};
+    if (!fields_parse(&f, slice_from_text(json)))
+        return false;
+    /* The texts never move: with its NUL, each is shorter than it was with its quotes. */
+    bytes_reserve(&d->texts, f.text.size);
+    const struct slice *body = fields_find(&f, "body", JSON_STRING);
+    const struct slice *attributes = fields_find(&f, "attributes", JSON_OBJECT);
+    m->is_binary = fields_number(&f, "type") == TYPE_BINARY;
+    if (body == NULL || !keep_body(d, *body))
+        return false;
+    if (attributes != NULL)
+        keep_attributes(d, *attributes);
+    m->id = keep_text(d, fields_find(&f, "id", JSON_STRING));
+    m->key = keep_text(d, fields_find(&f, "publisherkey", JSON_STRING));
+    m->kind = keep_text(d, fields_find(&f, "kind", JSON_STRING));
+    m->topic = keep_text(d, fields_find(&f, "topic", JSON_STRING));
+    m->deliveries = (uint32_t)fields_number(&f, "deliveries");
+    if (m->deliveries == 0)
+        m->deliveries = 1;
+    m->received_at_secs = fields_number(&f, "recdat");
+    m->sequence_number = fields_number(&f, "sequence_number");
+    m->accepted_at_ms = fields_number(&f, "accepted_at");
+    m->is_replayed = fields_find(&f, "replayed", JSON_TRUE) != NULL;
+    return true;
+}
+
+void
+delivery_fini(struct delivery *d)
+{
+    bytes_fini(&d->texts);
+    bytes_fini(&d->attributes);
+}
+
+/* As one line, and as much of its beginning as is UTF-8 and fits. */
+static void
+keep_reason(struct holdfast_message *message, const char *reason)
+{
+    struct delivery *d = CONTAINER_OF(message, struct delivery, message);
+    size_t size = reason != NULL ? strnlen(reason, LIMIT_REASON_BYTES) : 0;
+    while (size > 0 && !utf8_is_valid(slice_of(reason, size)))
+        size--;
+    for (size_t i = 0; i < size; i++)
+        d->reason[i] = (unsigned char)reason[i] < ' ' ? ' ' : reason[i];
+    d->reason[size] = '\0';
+}
+
+enum holdfast_verdict
+holdfast_retry(struct holdfast_message *message, const char *reason)
+{
+    keep_reason(message, reason);
+    return HOLDFAST_RETRY;
+}
+
+enum holdfast_verdict
+holdfast_reject(struct holdfast_message *message, const char *reason)
+{
+    keep_reason(message, reason);
+    return HOLDFAST_REJECT;
+}

@@ -1,0 +1,467 @@
+/* Publisher: a publish waits in `unsent`, then in `sent`, whose first is what the next
+ * answer is about. When a connection is lost, all of `sent` goes back to the front of
+ * `unsent`: so the order is kept, and the dedupid has the queue store each once.
+ *
+ * The application's threads only append to `unsent`; all else is the link's thread. So
+ * that may let go of the lock for a callback while it walks a list. */
+#include "client/publisher.h"
+
+#include "base/list.h"
+#include "base/mem.h"
+#include "base/now.h"
+#include "client/link.h"
+#include "client/message.h"
+#include "client/wsclient.h"
+
+#include <sys/param.h>
+
+#define PENDING_MOST_BYTES (64u << 20)
+#define FEED_BYTES         (64u << 10) /* handed to the socket at once */
+#define FITS_BYTES         1024        /* the lowest max-ws-msg-len */
+
+struct publish {
+    struct list_node node;
+    struct bytes request;
+    bool has_dedupid;
+    uint64_t first_sent_ms; /* 0: never sent */
+    uint64_t deadline_ms;
+    /* NULL: it was given up while in `sent`, and only waits for its answer. */
+    holdfast_confirm_cb *confirm_cb;
+    void *context;
+};
+
+/* Of a caller who waits. */
+struct outcome {
+    struct holdfast *client;
+    bool is_known;
+    int code;
+    struct holdfast_receipt *receipt;
+    struct holdfast_error *error;
+};
+
+struct publisher {
+    struct link link;
+    struct list unsent;
+    struct list sent;
+    size_t count; /* of both lists */
+    size_t size_bytes;
+    size_t unreported;     /* those of them whose callbacks have not returned */
+    uint64_t deadline_ms;  /* none of them has an earlier one */
+    struct outcome *login; /* of publisher_log_in(); or NULL */
+    size_t fits_bytes;     /* the longest request that the queue is known to take */
+    bool is_closing;
+};
+
+static struct publisher *
+publisher_of(struct link *l)
+{
+    return CONTAINER_OF(l, struct publisher, link);
+}
+
+static struct publish *
+publish_of(struct list_node *node)
+{
+    return CONTAINER_OF(node, struct publish, node);
+}
+
+static void
+publish_free(struct publish *x)
+{
+    bytes_fini(&x->request);
+    mem_free(x);
+}
+
+static void
+set_outcome(struct outcome *o, const struct holdfast_error *error)
+{
+    o->is_known = true;
+    if (error != NULL)
+        o->code = client_fail(o->error, error->code, "%s", error->reason);
+}
+
+/* --- On the link's thread --- */
+
+static void
+report(struct publisher *p,
+       struct publish *x,
+       const struct holdfast_receipt *receipt,
+       const struct holdfast_error *error)
+{
+    if (x->confirm_cb == NULL)
+        return;
+    client_unlock(p->link.client);
+    x->confirm_cb(receipt, error, x->context);
+    client_lock(p->link.client);
+    x->confirm_cb = NULL;
+    x->deadline_ms = CLIENT_NEVER;
+    p->unreported--;
+    link_announce(&p->link);
+}
+
+static void
+report_unconfirmed(struct publisher *p, struct publish *x, int code, const char *why)
+{
+    struct holdfast_error error;
+    (void)client_fail(&error, code, "%s%s", why,
+                      x->first_sent_ms != 0 ? "; the message may have been stored"
+                                            : "");
+    report(p, x, NULL, &error);
+}
+
+static void
+forget(struct publisher *p, struct publish *x)
+{
+    list_remove(&x->node);
+    p->count--;
+    p->size_bytes -= x->request.size;
+    publish_free(x);
+    link_announce(&p->link);
+}
+
+static void
+report_login(struct publisher *p, const struct holdfast_error *error)
+{
+    if (p->login == NULL)
+        return;
+    set_outcome(p->login, error);
+    p->login = NULL;
+    link_announce(&p->link);
+}
+
+static void
+expire(struct publisher *p, struct list *list, uint64_t now_ms)
+{
+    LIST_FOREACH_SAFE (node, list) {
+        struct publish *x = publish_of(node);
+        if (now_ms < x->deadline_ms) {
+            p->deadline_ms = MIN(p->deadline_ms, x->deadline_ms);
+            continue;
+        }
+        report_unconfirmed(p, x, HOLDFAST_TIMEOUT, "not confirmed in time");
+        if (list == &p->unsent)
+            forget(p, x);
+    }
+}
+
+static uint64_t
+tick_cb(struct link *l, uint64_t now_ms)
+{
+    struct publisher *p = publisher_of(l);
+    if (now_ms >= p->deadline_ms) {
+        p->deadline_ms = CLIENT_NEVER;
+        expire(p, &p->sent, now_ms);
+        expire(p, &p->unsent, now_ms);
+    }
+    if (l->is_logged_in)
+        report_login(p, NULL);
+    l->is_needed = p->unreported > 0 || p->login != NULL;
+    if (p->is_closing && !l->is_needed)
+        l->is_over = true;
+    return p->deadline_ms;
+}
+
+/* The queue may have forgotten its dedupid by the time that it arrives again. */
+static bool
+is_too_old(const struct publisher *p, const struct publish *x, uint64_t now_ms)
+{
+    uint64_t window_ms = (uint64_t)p->link.client->options.dedup_window_secs * 1000;
+    return x->has_dedupid && now_ms - x->first_sent_ms > window_ms / 10 * 9;
+}
+
+/* Nothing goes behind a request that may be too long: then the end of the connection
+ * shows the limit, and a run of such messages does not cost a connection each. */
+static bool
+is_trying_size(const struct publisher *p)
+{
+    return !list_is_empty(&p->sent) &&
+           publish_of(p->sent.head.prev)->request.size > p->fits_bytes;
+}
+
+static void
+feed_cb(struct link *l)
+{
+    struct publisher *p = publisher_of(l);
+    for (size_t fed_bytes = 0; !list_is_empty(&p->unsent) && !is_trying_size(p);) {
+        struct publish *x = publish_of(list_first(&p->unsent));
+        uint64_t now = now_monotonic_ms();
+        if (fed_bytes >= FEED_BYTES) {
+            link_wake(l);
+            return;
+        }
+        if (x->first_sent_ms == 0)
+            x->first_sent_ms = now;
+        if (is_too_old(p, x, now)) {
+            report_unconfirmed(
+                p, x, HOLDFAST_UNCERTAIN,
+                "the outage was longer than the queue remembers a dedupid");
+            forget(p, x);
+            link_wake(l); /* it may have been the last */
+            continue;
+        }
+        list_remove(&x->node);
+        list_push_back(&p->sent, &x->node);
+        link_request(l, slice_of(x->request.data, x->request.size));
+        fed_bytes += x->request.size;
+    }
+}
+
+/* A publish that is refused is never repeated: later ones have passed it by now. */
+static bool
+take_cb(struct link *l, const struct fields *frame)
+{
+    struct publisher *p = publisher_of(l);
+    struct holdfast_error error;
+    if (fields_find(frame, "status", JSON_STRING) == NULL)
+        return true; /* something that a later server tells */
+    struct publish *x = publish_of(list_first(&p->sent)); /* the link counts answers */
+    struct holdfast_receipt receipt = {
+        .subscribers = (uint32_t)fields_number(frame, "subscribers")};
+    if (link_read_refusal(frame, &error) != 0)
+        report(p, x, NULL, &error);
+    else if (l->client->options.is_copy ||
+             fields_copy(frame, "id", receipt.id, sizeof receipt.id))
+        report(p, x, &receipt, NULL);
+    else
+        return false;
+    p->fits_bytes = MAX(p->fits_bytes, x->request.size);
+    forget(p, x);
+    return true;
+}
+
+static void
+refuse_from_size(struct publisher *p, struct list *list, size_t size_bytes)
+{
+    struct holdfast_error error;
+    (void)message_fail_too_large(&error);
+    LIST_FOREACH_SAFE (node, list) {
+        if (publish_of(node)->request.size < size_bytes)
+            continue;
+        report(p, publish_of(node), NULL, &error);
+        forget(p, publish_of(node));
+    }
+}
+
+/* The server does not say which was too long, nor answer those before it. But if any
+ * was, the longest is. */
+static void
+refuse_longest(struct publisher *p)
+{
+    size_t longest = FITS_BYTES + 1;
+    LIST_FOREACH (node, &p->sent)
+        longest = MAX(longest, publish_of(node)->request.size);
+    refuse_from_size(p, &p->sent, longest);
+    refuse_from_size(p, &p->unsent, longest);
+    if (p->fits_bytes >= longest) /* the limit was lowered */
+        p->fits_bytes = FITS_BYTES;
+}
+
+static void
+take_back_sent(struct publisher *p)
+{
+    struct list_node *first_unsent = p->unsent.head.next;
+    LIST_FOREACH_SAFE (node, &p->sent) {
+        if (publish_of(node)->confirm_cb == NULL) {
+            forget(p, publish_of(node));
+            continue;
+        }
+        list_remove(node);
+        list_insert_before(first_unsent, node);
+    }
+}
+
+static void
+lost_cb(struct link *l, uint16_t close_code)
+{
+    if (close_code == WSCLIENT_TOO_LONG && !list_is_empty(&publisher_of(l)->sent))
+        refuse_longest(publisher_of(l));
+    take_back_sent(publisher_of(l));
+}
+
+/* Of those that are pending now. A later publish has the link try again. */
+static void
+give_up_cb(struct link *l, const struct holdfast_error *why)
+{
+    struct publisher *p = publisher_of(l);
+    take_back_sent(p);
+    if (why->code == HOLDFAST_CLOSED && p->count > 0)
+        l->client->has_left_undone = true;
+    report_login(p, why);
+    for (size_t left = p->count; left > 0; left--) {
+        struct publish *x = publish_of(list_first(&p->unsent));
+        report_unconfirmed(p, x, why->code, why->reason);
+        forget(p, x);
+    }
+}
+
+/* --- On the application's threads --- */
+
+static int
+start(struct holdfast *client, struct holdfast_error *error)
+{
+    static const struct link_role role = {
+        .name = "publisher",
+        .tick_cb = tick_cb,
+        .feed_cb = feed_cb,
+        .take_cb = take_cb,
+        .lost_cb = lost_cb,
+        .give_up_cb = give_up_cb,
+    };
+    if (client->publisher != NULL)
+        return 0;
+    struct publisher *p = mem_calloc(1, sizeof *p);
+    p->link = (struct link){
+        .client = client, .role = &role, .login = &client->publisher_login};
+    p->fits_bytes = FITS_BYTES;
+    list_init(&p->unsent);
+    list_init(&p->sent);
+    int code = link_start(&p->link, error);
+    if (code == 0)
+        client->publisher = p;
+    else
+        mem_free(p);
+    return code;
+}
+
+/* This thread is the one that everything waits for, so it must not wait itself. */
+static bool
+is_in_callback(const struct publisher *p)
+{
+    return p != NULL && pthread_equal(p->link.thread, pthread_self()) != 0;
+}
+
+static int
+check_may_wait(struct holdfast *client, struct holdfast_error *error)
+{
+    client_lock(client);
+    bool is_refused = is_in_callback(client->publisher);
+    client_unlock(client);
+    return is_refused ? client_fail(error, HOLDFAST_INVALID,
+                                    "a callback cannot wait for a publish")
+                      : 0;
+}
+
+static bool
+has_room(const struct publisher *p)
+{
+    return p->count < p->link.client->options.max_pending &&
+           p->size_bytes < PENDING_MOST_BYTES;
+}
+
+static int
+append(struct publisher *p, struct publish *x, struct holdfast_error *error)
+{
+    while (!has_room(p) && !p->link.is_over && !is_in_callback(p))
+        if (!link_await(&p->link, x->deadline_ms))
+            return client_fail(error, HOLDFAST_TIMEOUT,
+                               "not sent in time: too many publishes are pending");
+    if (p->link.is_over)
+        return client_fail(error, HOLDFAST_CLOSED, "the client was closed");
+    list_push_back(&p->unsent, &x->node);
+    p->count++;
+    p->unreported++;
+    p->size_bytes += x->request.size;
+    p->deadline_ms = MIN(p->deadline_ms, x->deadline_ms);
+    link_wake(&p->link);
+    return 0;
+}
+
+int
+holdfast_publish_async(struct holdfast *client,
+                       const struct holdfast_publication *message,
+                       holdfast_confirm_cb *confirm,
+                       void *context,
+                       struct holdfast_error *error)
+{
+    if (confirm == NULL)
+        return client_fail(error, HOLDFAST_INVALID, "a callback is needed");
+    struct publish *x = mem_calloc(1, sizeof *x);
+    x->confirm_cb = confirm;
+    x->context = context;
+    x->deadline_ms = message->timeout_ms != 0 ? now_monotonic_ms() + message->timeout_ms
+                                              : CLIENT_NEVER;
+    x->has_dedupid = message_gets_dedupid(message, client->options.is_copy);
+    int code = message_make_request(message, x->has_dedupid, &x->request, error);
+    client_lock(client);
+    if (code == 0)
+        code = start(client, error);
+    if (code == 0)
+        code = append(client->publisher, x, error);
+    client_unlock(client);
+    if (code != 0)
+        publish_free(x);
+    return code;
+}
+
+static void
+outcome_cb(const struct holdfast_receipt *receipt,
+           const struct holdfast_error *error,
+           void *context)
+{
+    struct outcome *o = context;
+    client_lock(o->client);
+    if (receipt != NULL && o->receipt != NULL)
+        *o->receipt = *receipt;
+    set_outcome(o, error);
+    client_unlock(o->client);
+}
+
+static int
+await_outcome(const struct outcome *o)
+{
+    client_lock(o->client);
+    while (!o->is_known)
+        (void)link_await(&o->client->publisher->link, CLIENT_NEVER);
+    client_unlock(o->client);
+    return o->code;
+}
+
+int
+holdfast_publish(struct holdfast *client,
+                 const struct holdfast_publication *message,
+                 struct holdfast_receipt *ret_receipt,
+                 struct holdfast_error *error)
+{
+    struct outcome o = {.client = client, .receipt = ret_receipt, .error = error};
+    int code = check_may_wait(client, error);
+    if (code == 0)
+        code = holdfast_publish_async(client, message, outcome_cb, &o, error);
+    return code == 0 ? await_outcome(&o) : code;
+}
+
+int
+holdfast_flush(struct holdfast *client, struct holdfast_error *error)
+{
+    int code = check_may_wait(client, error);
+    client_lock(client);
+    while (code == 0 && client->publisher != NULL && client->publisher->unreported > 0)
+        (void)link_await(&client->publisher->link, CLIENT_NEVER);
+    client_unlock(client);
+    return code;
+}
+
+int
+publisher_log_in(struct holdfast *client, struct holdfast_error *error)
+{
+    struct outcome o = {.client = client, .error = error};
+    client_lock(client);
+    int code = start(client, error);
+    if (code == 0)
+        client->publisher->login = &o;
+    client_unlock(client);
+    return code == 0 ? await_outcome(&o) : code;
+}
+
+void
+publisher_close(struct publisher *p)
+{
+    if (p == NULL)
+        return;
+    client_lock(p->link.client);
+    p->is_closing = true;
+    link_wake(&p->link);
+    client_unlock(p->link.client);
+    link_join(&p->link);
+    LIST_FOREACH_SAFE (node, &p->sent) /* given up, and never answered */
+        publish_free(publish_of(node));
+    mem_free(p);
+}
