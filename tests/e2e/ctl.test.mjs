@@ -188,7 +188,7 @@ function calls() {
     ["replay start", ["--subscription", "s", "--from", "1h ago"]], ["replay list"], ...["show", "watch", "cancel"].map((verb) => [`replay ${verb}`, [id], EXIT.notFound]),
     ["archive status"], ["archive verify"], ["archive find", ["t"]], ["archive drop", ["0000000099-00000000000000000000.seg", "--yes"], EXIT.notFound],
     ["subscription delete", ["s", "--yes"]], ["topic delete", ["t", "--yes"]],
-    ["key create", ["json", "--allow", "*:inspect"]], ["key list"], ["key rotate", ["json", "--yes"]], ["key delete", ["json", "--yes"]],
+    ["key create", ["json", "--allow", "*:inspect"]], ["key list"], ["key self", [], EXIT.usage], ["problems"], ["key rotate", ["json", "--yes"]], ["key delete", ["json", "--yes"]],
     ["backup", [join(home, "backup"), "--yes"]], ["backup verify", [join(home, "backup")]], ["restore", [join(home, "backup"), "--config", join(home, "none")], EXIT.notFound],
     ["cert ca", [join(home, "ca")]], ["cert show", [cluster.info.ca]],
     ["cluster step-down", [], EXIT.refused], ["cluster remove", ["9", "--yes"], undefined], ["cluster add", ["1"], undefined],

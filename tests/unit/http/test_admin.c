@@ -73,7 +73,8 @@ END_TEST
 
 START_TEST(an_old_client_gets_no_chunks)
 {
-    rig_send_text(&r, "POST /v1/control HTTP/1.0\r\nContent-Length: 0\r\nConnection: keep-alive\r\n" HEAD);
+    rig_send_text(&r, "POST /v1/control HTTP/1.0\r\nContent-Length: 0\r\nConnection: "
+                      "keep-alive\r\n" HEAD);
     ck_assert_str_eq(answer("all", false), "all");
     ck_assert(http_conn_is_over(r.conn));
 }
