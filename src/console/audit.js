@@ -8,6 +8,7 @@ import { refresh } from "./screen.js";
 
 const PAGE_SIZE = 50;
 const FIRST_STRIDE = 200;
+const LEFT_OUT = ["run", "kind", "state", "count", "level", "role"]; // details that add nothing to the sentence
 
 const runKind = ({ kind }) => RUN_KINDS[kind]?.toLowerCase() ?? kind;
 const RUN_ENDS = { finished: "finished", cancelled: "stopped", failed: "could not finish" };
@@ -43,7 +44,7 @@ export const deed = ({ action, details, name = "" }) => `${DEEDS[action]?.(detai
 
 function particulars({ details, dropped_before: dropped }) {
   const parts = Object.entries(details)
-    .filter(([name]) => name !== "run")
+    .filter(([name, value]) => value !== "" && !LEFT_OUT.includes(name))
     .map(([name, value]) =>
       name.endsWith("_ms") ? `${name.replace(/_ms$/, "").replaceAll("_", " ")} ${date(value)}` : `${name} ${value}`,
     );

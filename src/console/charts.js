@@ -4,7 +4,7 @@ import { number, rate } from "./format.js";
 import { draw } from "./screen.js";
 
 const GROWTH_SHOWN = 1.06; // in over out; less than this is noise
-const FEWEST_MINUTES = 11;
+const FEWEST_MINUTES = 10;
 
 export const axis = (...labels) =>
   h(
@@ -43,15 +43,20 @@ function flow(history, { width, height, foot }) {
   if (minutes.length === 0) return [];
   const top = peak(history);
   const mostDead = Math.max(...history.dead);
-  const x = (minute) => ((minute * width) / (history.in.length - 1)).toFixed(1);
-  const points = (values) =>
-    minutes.map((minute) => `${x(minute)} ${(height * (1 - values[minute] / top)).toFixed(1)}`);
-  // "h0" makes a dot of a single minute.
-  const line = (values) => `M${points(values).join("L")}h0`;
+  const step = width / history.in.length;
+  const x = (minute) => ((minute + 0.5) * step).toFixed(1);
+  function points(values) {
+    const y = (minute) => (height * (1 - values[minute] / top)).toFixed(1);
+    // The first and the last minute are drawn out to their edges, so that a single one is a line too.
+    const middles = minutes.map((minute) => `${x(minute)} ${y(minute)}`);
+    return [`${minutes[0] * step} ${y(minutes[0])}`, ...middles, `${width} ${y(minutes.at(-1))}`];
+  }
+  const line = (values) => `M${points(values).join("L")}`;
   const upper = history.out.map((out, minute) => (history.in[minute] > out * GROWTH_SHOWN ? history.in[minute] : out));
   const tick = (minute) =>
     `M${x(minute)} ${height + foot}v${-foot * Math.max(0.15, (0.8 * history.dead[minute]) / mostDead)}`;
   return [
+    h("path.unmeasured", { d: `M0 ${height}H${minutes[0] * step}` }),
     h("path.gap", { d: `${line(upper)}L${points(history.out).reverse().join("L")}Z` }),
     h("path.out", { d: line(history.out) }),
     h("path.in", { d: line(history.in) }),
@@ -92,7 +97,7 @@ export function rateChart() {
       "aria-label": "Minute in the chart",
       "aria-valuetext": valueText,
       oninput: (event) => choose(Number(event.target.value)),
-      onpointermove: (event) => choose(Math.round((event.offsetX / event.target.clientWidth) * last)),
+      onpointermove: (event) => choose(Math.floor((event.offsetX / event.target.clientWidth) * (last + 1))),
       onpointerleave: () => choose(null),
       onblur: () => {
         chosen = null;
@@ -104,7 +109,7 @@ export function rateChart() {
     const history = measuredPart(whole);
     const last = history.in.length - 1;
     const minute = Math.max(0, Math.min(chosen ?? last, last));
-    const x = (minute / last) * box.width;
+    const x = ((minute + 0.5) / (last + 1)) * box.width;
     const when = minute === last ? "This minute" : `${last - minute} min ago`;
     const value = (series, format) => (history[series][minute] === null ? "–" : format(history[series][minute]));
     const [came, went, died] = [value("in", rate), value("out", rate), value("dead", number)];
@@ -130,7 +135,7 @@ export function rateChart() {
         h("span.top", { "aria-hidden": "true" }, `${rate(peak(history))} /s`),
         slider(last, `${when}: ${came} in and ${went} out a second, ${died} dead`),
       ),
-      axis(`${last} min ago`, history.in[0] === null && "Measured since this leader began", "now"),
+      axis(`${last + 1} min ago`, history.in[0] === null && "Dotted: not measured", "now"),
     );
   };
 }

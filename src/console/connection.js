@@ -11,7 +11,8 @@ import { SECOND, setClusterTime } from "./format.js";
 const SILENCE_LIMIT = 6 * SECOND;
 const LONGEST_PAUSE = 5 * SECOND;
 
-export const connection = { state: "idle", overview: null, onchange: null };
+/** refusal: the node's own words, if it has answered but gave no stream. onchange() gets the state before. */
+export const connection = { state: "idle", overview: null, refusal: null, onchange: null };
 export const isLive = () => connection.state === "live";
 
 let current = null; // the AbortController of the stream
@@ -60,6 +61,7 @@ export async function connect() {
     setState("refused");
   } else {
     timer = setTimeout(connect, Math.min(LONGEST_PAUSE, 2 ** failures++ * SECOND));
+    connection.refusal = failure?.status ? failure.message : null;
     setState("lost");
   }
 }

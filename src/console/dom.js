@@ -6,9 +6,15 @@ const handlers = new WeakMap();
 
 export const byId = (id) => document.getElementById(id);
 
+/** A character that overrides the writing direction would turn our own words around too, so it is spelled out. */
+const defuse = (text) => text.replaceAll("\u202d", "<U+202D>").replaceAll("\u202e", "<U+202E>");
+
 /** An absent child leaves an empty text, so that its siblings keep their positions when it comes and goes. */
 function append(element, children) {
-  for (const child of children.flat(Infinity)) element.append(child === false ? "" : (child ?? ""));
+  for (const child of children.flat(Infinity)) {
+    if (child == null || child === false) element.append("");
+    else element.append(typeof child === "string" ? defuse(child) : child);
+  }
 }
 
 /**

@@ -8,6 +8,7 @@ export const DAY = 24 * HOUR;
 const NUMBER = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const CLOCK = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 const DATE = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "short" });
+const PERIOD = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "medium" });
 
 // The browser's clock may be wrong, so ages go by the cluster's.
 let clockOffset = 0;
@@ -21,6 +22,7 @@ export const rate = (n) => (n < 100 ? n.toFixed(1) : number(n));
 export const count = (n, one, many = `${one}s`) => `${number(n)} ${Math.round(n) === 1 ? one : many}`;
 export const clock = (time) => CLOCK.format(time);
 export const date = (time) => DATE.format(time);
+export const period = (from, to) => PERIOD.formatRange(from, to);
 export const ago = (time) => (now() - time < 5 * SECOND ? "just now" : `${duration(now() - time)} ago`);
 export const capitalize = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 export const sentence = (text) => capitalize(text) + (text.endsWith(".") ? "" : ".");

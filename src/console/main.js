@@ -43,7 +43,10 @@ function banner() {
   const age = shownAt() && `The numbers are from ${clock(shownAt())}. `;
   if (connection.state === "lost") {
     const advice = "Trying again every few seconds. If this node is down, open the console on another one.";
-    return [h("p", mark("wrong"), h("b", " Connection lost. "), age, advice), localButton("Try now", connect)];
+    return [
+      h("p", mark("wrong"), h("b", " Connection lost. "), age, connection.refusal ?? advice),
+      localButton("Try now", connect),
+    ];
   }
   if (connection.state === "no-leader") {
     const advice = "The numbers are the last that were known, and nothing can be changed until a leader is elected.";
@@ -60,7 +63,7 @@ function drawFrame() {
   document.body.classList.toggle("stale", Boolean(storedKey()) && !isLive());
   fill("pages", pages().map(link));
   fill("account", h("span.unseen", "Signed in as "), self?.id ?? "…");
-  fill("pulse", isLive() && [h("span", "Live"), h("time.wide", clock(connection.overview.at_ms))]);
+  fill("pulse", isLive() ? [h("span", "Live"), h("time.wide", clock(connection.overview.at_ms))] : "Not live");
   fill("connection", banner());
 }
 
@@ -77,6 +80,7 @@ function start() {
 
 connection.onchange = (before) => {
   if (connection.state === "refused") return signOut("The key was revoked, or has a new secret.");
+  if (!isLive() && before === "live") say("");
   if (isLive() && before === "lost") say("Connected again.");
   if (isLive() && before === "no-leader") say(`Node ${connection.overview.leader} leads now.`);
   drawFrame();

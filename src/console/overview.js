@@ -2,7 +2,7 @@
 import { may } from "./api.js";
 import { actor, deed } from "./audit.js";
 import { axis } from "./charts.js";
-import { connection } from "./connection.js";
+import { connection, isLive } from "./connection.js";
 import { askRetry } from "./dead-letters.js";
 import { h } from "./dom.js";
 import { MINUTE, SECOND, ago, count, duration, now, number, rate, route, size } from "./format.js";
@@ -10,10 +10,11 @@ import { mainButton, mark, section } from "./parts.js";
 import { noQueues, queueTable } from "./queues.js";
 import { isRecent, isRetrying, runList } from "./runs.js";
 
-function problemItem(problem, { queues, runs }) {
+function problemItem(problem, { problems, queues, runs }) {
   const { kind, queue, node } = problem;
   const dead = kind === "dead-letters" && queues.find((row) => row.queue === queue)?.dead;
   const canRetry = dead > 0 && may(queue, "manage") && !isRetrying(runs, queue);
+  const isNewAdvice = problem === problems.find(({ cause, next }) => cause === problem.cause && next === problem.next);
   const subject = queue
     ? h("a.row", { href: route("queue", queue) }, queue)
     : h("b", node ? `Node ${node}` : "Cluster");
@@ -24,7 +25,7 @@ function problemItem(problem, { queues, runs }) {
     h(
       "div",
       h("p", subject, ": ", problem.text),
-      h("p.soft", `For ${duration(now() - problem.since_ms)}. `, h("bdi", problem.cause), " ", problem.next),
+      h("p.soft", `For ${duration(now() - problem.since_ms)}. `, isNewAdvice && `${problem.cause} ${problem.next}`),
     ),
     canRetry && mainButton(`Retry ${number(dead)}`, askRetry(queue)),
   );
@@ -46,7 +47,7 @@ function verdict(overview) {
   }
   const traffic = total.out > 0 ? `${rate(total.out)} messages a second go through` : "Nothing is going through";
   const summary = `${traffic} ${count(total.queues, "queue")}, and ${count(total.waiting, "message waits", "messages wait")}.`;
-  return h("div", h("h1", "All is well"), total.queues > 0 && h("p.lead", summary));
+  return h("div", h("h1", isLive() ? "All is well" : "All was well"), total.queues > 0 && h("p.lead", summary));
 }
 
 const isReached = (node) => !["unreachable", "unknown"].includes(node.role);

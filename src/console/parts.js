@@ -68,7 +68,7 @@ export const localButton = (text, onclick, attributes) => button(text, onclick, 
 export const closeButton = (text, attributes) => localButton(text, closeDialog, attributes);
 export const answers = (...buttons) => h("div.answers", buttons);
 
-/** The outcome stands in the button until the next draw too, because a dialog covers the notice. */
+/** The button shows the outcome too, until it is drawn again: a dialog covers the notice. */
 export function copyButton(text, content, attributes) {
   async function copy({ target }) {
     const outcome = await navigator.clipboard.writeText(content).then(

@@ -4,7 +4,7 @@ import { bar, rateChart } from "./charts.js";
 import { deleteButton } from "./create.js";
 import { deadLetters } from "./dead-letters.js";
 import { h } from "./dom.js";
-import { ago, capitalize, count, duration, now, number, route } from "./format.js";
+import { capitalize, count, duration, now, number, route } from "./format.js";
 import { messageList } from "./messages.js";
 import { amount, askFirst, button, head, mark, queueLink, section, table } from "./parts.js";
 import { oldest } from "./queues.js";
@@ -31,7 +31,7 @@ function sessionName({ session, state, door, since_ms, until_ms }) {
   const note =
     state === "saved"
       ? h("small.warn", `Connection lost. Its messages wait ${duration(until_ms - now())} for it`)
-      : h("small", `${PROTOCOLS[door]}, ${ago(since_ms)}`);
+      : h("small", `${PROTOCOLS[door]}, for ${duration(now() - since_ms)}`);
   return [`Session ${session}`, note];
 }
 
@@ -78,7 +78,7 @@ function busiestKeys(keys) {
 function summary(queue) {
   const figure = (name, value) => h("div", h("dt", name), h("dd", value));
   const problem = ({ severity, text, cause, next }) =>
-    h("div.lead.marked", mark(severity), h("p", capitalize(text), h("small", h("bdi", cause), " ", next)));
+    h("div.lead.marked", mark(severity), h("p", capitalize(text), h("small", `${cause} ${next}`)));
   const target = queue.kind === "queue" && queue.settings.find(({ name }) => name === "dead-letters-to")?.value;
   return [
     queue.topic && h("p.soft", "A subscription of ", h("a", { href: route("topic", queue.topic) }, queue.topic), "."),

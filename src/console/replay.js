@@ -3,7 +3,7 @@
 import { call } from "./api.js";
 import { axis, drawing } from "./charts.js";
 import { h } from "./dom.js";
-import { HOUR, MINUTE, count, date, duration, now, number } from "./format.js";
+import { HOUR, MINUTE, count, date, duration, now, number, period } from "./format.js";
 import { answers, closeButton, field, form, localButton, mainButton } from "./parts.js";
 import { action, closeDialog, draw, openDialog, say } from "./screen.js";
 
@@ -23,7 +23,7 @@ export function archiveChart(topic, { from = 0, to = Infinity } = {}) {
   return h(
     "div",
     drawing("archive", hours.length, 1, hours.map(column)),
-    axis(date(start), `Up to ${number(most)} an hour`, "now"),
+    axis(date(start), `Busiest hour: ${number(most)}`, "now"),
   );
 }
 
@@ -55,12 +55,14 @@ function confirmReplay(request, dryRun, goBack) {
       if (dryRun.state === "running") dryRun = await call("replay/show", { id: dryRun.run });
     },
     view: () => [
-      h("p", `From ${date(dryRun.from_ms)} to ${date(dryRun.to_ms)}.`),
+      h("p", `Messages of ${period(dryRun.from_ms, dryRun.to_ms)}.`),
       h("p.lead", { role: "status" }, findings(dryRun)),
       answers(
+        dryRun.state === "finished" && dryRun.moved > 0
+          ? mainButton(`Replay ${number(dryRun.moved)}`, start)
+          : mainButton("Replay", null, { disabled: true }),
         localButton("Back", goBack, { autofocus: true }),
         closeButton("Cancel"),
-        dryRun.state === "finished" && dryRun.moved > 0 && mainButton(`Replay ${number(dryRun.moved)}`, start),
       ),
     ],
     onclose() {

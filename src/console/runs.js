@@ -1,7 +1,7 @@
 // Runs: the retries, moves and replays that the cluster works on by itself.
 import { call, may } from "./api.js";
 import { h } from "./dom.js";
-import { MINUTE, ago, count, date, now, number, sentence } from "./format.js";
+import { MINUTE, ago, count, now, number, period, sentence } from "./format.js";
 import { button, head, mark, queueLink } from "./parts.js";
 import { action, say } from "./screen.js";
 
@@ -32,7 +32,7 @@ function runItem(run) {
   });
   const notes = [
     `started ${ago(run.started_ms)}`,
-    run.from_ms && `from ${date(run.from_ms)} to ${date(run.to_ms)}`,
+    run.from_ms && `messages of ${period(run.from_ms, run.to_ms)}`,
     run.to && `to the queue ${run.to}`,
     run.rate && `at most ${number(run.rate)} a second`,
     run.waits_for && `it waits for ${run.waits_for}`,

@@ -111,7 +111,11 @@ export function topicScreen(name) {
         h("h1", name),
         may(name, "publish") && button("Send a test message", () => askTestMessage(name, { isTopic: true })),
       ),
-      h("p.lead", `${rate(topic.in ?? 0)} messages a second come in. ${archive}`),
+      h(
+        "p.lead",
+        topic.in > 0 ? `${rate(topic.in)} messages a second come in. ` : "No messages come in just now. ",
+        archive,
+      ),
       topic.archive_since_ms && archiveChart(topic),
       subscriptions(topic),
       runs.length > 0 && section("Runs", null, runList(runs)),
