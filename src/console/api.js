@@ -56,6 +56,7 @@ export function may(name, ...rights) {
   );
 }
 
+export const maySee = (name) => may(name, "inspect", "manage", "admin");
 export const maySomewhere = (...rights) => patternsWith(rights).length > 0;
 export const mayAdministerCluster = () => patternsWith(["admin"]).includes("*");
 

@@ -4,6 +4,7 @@ import { number, rate } from "./format.js";
 import { draw } from "./screen.js";
 
 const GROWTH_SHOWN = 1.06; // in over out; less than this is noise
+const SMALLEST_SCALE = 1; // messages a second: a single test message must not fill the chart
 const FEWEST_MINUTES = 10;
 
 export const axis = (...labels) =>
@@ -32,7 +33,7 @@ export function bar(share, severity = "") {
   );
 }
 
-const peak = (history) => Math.max(...history.in, ...history.out, 0.1);
+const peak = (history) => Math.max(...history.in, ...history.out, SMALLEST_SCALE);
 
 /**
  * In and out as two lines. Where more comes in than goes out the gap is filled, so a queue that grows shows a wedge.

@@ -4,8 +4,8 @@ import { call, may } from "./api.js";
 import { bar } from "./charts.js";
 import { h } from "./dom.js";
 import { ago, count, number } from "./format.js";
-import { answers, askFirst, button, closeButton, mainButton, section, table } from "./parts.js";
-import { isRetrying } from "./runs.js";
+import { answers, askFirst, button, closeButton, mainButton, queueLink, section, table } from "./parts.js";
+import { isRecent, isRetrying, runList } from "./runs.js";
 import { action, closeDialog, openDialog, say } from "./screen.js";
 
 const TRIAL = 10;
@@ -157,5 +157,35 @@ export function deadLetters({ queue, dead, reasons, runs }, showMessages) {
       key: groupKey,
     }),
     sampleNote(reasons),
+  );
+}
+
+function askMoveBack(target) {
+  const start = action(async () => {
+    await call("msg/move", { queue: target.queue });
+    closeDialog();
+  });
+  openDialog({
+    title: `Retry what waits in ${target.queue}?`,
+    view: () => [
+      h("p", "Each message goes back to the queue in which it died, also if that is another one than this."),
+      answers(mainButton(`Retry ${number(target.waiting)}`, start), closeButton("Cancel", { autofocus: true })),
+    ],
+  });
+}
+
+/** For a queue with the setting dead-letters-to. target: the queue of that name, if our key may see it. */
+export function deadLetterQueue(name, target) {
+  const mayRetry = target?.waiting > 0 && may(name, "manage") && !isRetrying(target.runs, name);
+  return section(
+    "Queue of dead letters",
+    mayRetry && mainButton(`Retry ${number(target.waiting)}`, () => askMoveBack(target)),
+    h(
+      "p.intro",
+      "Dead letters go to ",
+      target ? [queueLink(name), `, where ${count(target.waiting, "message waits", "messages wait")}`] : name,
+      ".",
+    ),
+    target && runList(target.runs.filter(isRecent)),
   );
 }

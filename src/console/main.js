@@ -7,7 +7,7 @@ import { byId, fill, h } from "./dom.js";
 import { clock, route } from "./format.js";
 import { startKeyboard } from "./keyboard.js";
 import { messageScreen } from "./message.js";
-import { overviewScreen } from "./overview.js";
+import { announceProblems, overviewScreen } from "./overview.js";
 import { localButton, mark } from "./parts.js";
 import { queueScreen } from "./queue.js";
 import { queuesScreen } from "./queues.js";
@@ -83,6 +83,7 @@ connection.onchange = (before) => {
   if (!isLive() && before === "live") say("");
   if (isLive() && before === "lost") say("Connected again.");
   if (isLive() && before === "no-leader") say(`Node ${connection.overview.leader} leads now.`);
+  if (isLive()) announceProblems(connection.overview);
   drawFrame();
   refresh();
 };

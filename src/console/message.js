@@ -34,21 +34,30 @@ const DURABILITIES = [
   "2: synced to disk by a majority of nodes",
 ];
 
+/** Null if it is not there. Without a queue, the server looks in all of them. */
+async function findMessage(id, queue) {
+  try {
+    return await call("msg/inspect", { id, queue });
+  } catch (error) {
+    if (error.status === 404) return null;
+    throw error;
+  }
+}
+
 /**
  * Returns a load() for a message. The server keeps nothing of one that is acknowledged, so what was known of it
  * before then stays, with the state "gone".
  */
 export function followMessage(id, queue, known) {
   return async () => {
-    try {
-      known = await call("msg/inspect", { id, queue: known?.queue ?? queue });
-      return known;
-    } catch (error) {
-      if (error.status !== 404) throw error;
-      if (!known)
-        throw new ApiError(404, "There is no such message. Nothing is kept of one that was acknowledged or deleted.");
-      return { ...known, state: "gone", events: [...known.events, { event: "gone" }] };
-    }
+    if (known?.state === "gone") return known;
+    let found = await findMessage(id, known?.queue ?? queue);
+    // It may have moved to a queue of dead letters, or back. Of a topic's message we would find another copy instead.
+    if (!found && known && !known.sequence) found = await findMessage(id);
+    if (!found && !known)
+      throw new ApiError(404, "There is no such message. Nothing is kept of one that was acknowledged or deleted.");
+    known = found ?? { ...known, state: "gone", events: [...known.events, { event: "gone" }] };
+    return known;
   };
 }
 
@@ -67,9 +76,11 @@ export function whereabouts(message) {
     case "delayed":
       return `It is delayed for ${duration(message.ready_ms - message.at_ms)} more.`;
     case "gone":
-      return "It has left the queue: acknowledged, unless it was deleted or has expired.";
+      return "It has left the queue: acknowledged, unless it expired or was deleted or moved.";
     default:
-      return "It waits for a consumer.";
+      return message.events.at(-1).event === "dead"
+        ? [mark("wrong"), ` It died, and now waits in ${message.queue}.`]
+        : "It waits for a consumer.";
   }
 }
 
@@ -163,7 +174,6 @@ function crumbs({ id, queue }) {
   );
 }
 
-/** Without a queue, the server looks in all of them. */
 export function messageScreen(id, queue) {
   let body;
 

@@ -9,18 +9,30 @@ import { MINUTE, SECOND, ago, count, duration, now, number, rate, route, size } 
 import { mainButton, mark, section } from "./parts.js";
 import { noQueues, queueTable } from "./queues.js";
 import { isRecent, isRetrying, runList } from "./runs.js";
+import { say } from "./screen.js";
+
+const problemKey = ({ kind, queue, node }) => `${kind} ${queue ?? node}`;
+const subjectOf = ({ queue, node }) => queue ?? (node ? `Node ${node}` : "Cluster");
+
+let announced = null;
+
+/** What has just gone wrong is said on every screen, and so to screen readers too. */
+export function announceProblems({ problems }) {
+  const wrong = problems.filter(({ severity }) => severity === "wrong");
+  const fresh = announced && wrong.find((problem) => !announced.includes(problemKey(problem)));
+  if (fresh) say(`${subjectOf(fresh)}: ${fresh.text}`);
+  announced = wrong.map(problemKey);
+}
 
 function problemItem(problem, { problems, queues, runs }) {
-  const { kind, queue, node } = problem;
+  const { kind, queue } = problem;
   const dead = kind === "dead-letters" && queues.find((row) => row.queue === queue)?.dead;
   const canRetry = dead > 0 && may(queue, "manage") && !isRetrying(runs, queue);
   const isNewAdvice = problem === problems.find(({ cause, next }) => cause === problem.cause && next === problem.next);
-  const subject = queue
-    ? h("a.row", { href: route("queue", queue) }, queue)
-    : h("b", node ? `Node ${node}` : "Cluster");
+  const subject = queue ? h("a.row", { href: route("queue", queue) }, queue) : h("b", subjectOf(problem));
   return h(
     "li",
-    { "data-key": `${kind} ${queue ?? node}` },
+    { "data-key": problemKey(problem) },
     mark(problem.severity),
     h(
       "div",

@@ -1,12 +1,12 @@
 // One queue or subscription: why is it slow, who holds what, and what has died of what?
-import { call, may } from "./api.js";
+import { call, may, maySee } from "./api.js";
 import { bar, rateChart } from "./charts.js";
 import { deleteButton } from "./create.js";
-import { deadLetters } from "./dead-letters.js";
+import { deadLetterQueue, deadLetters } from "./dead-letters.js";
 import { h } from "./dom.js";
 import { capitalize, count, duration, now, number, route } from "./format.js";
 import { messageList } from "./messages.js";
-import { amount, askFirst, button, head, mark, queueLink, section, table } from "./parts.js";
+import { amount, askFirst, button, head, mark, section, table } from "./parts.js";
 import { oldest } from "./queues.js";
 import { askReplay } from "./replay.js";
 import { isRecent, runList } from "./runs.js";
@@ -30,7 +30,7 @@ function askEndSession(queue, { session, held }) {
 function sessionName({ session, state, door, since_ms, until_ms }) {
   const note =
     state === "saved"
-      ? h("small.warn", `Connection lost. Its messages wait ${duration(until_ms - now())} for it`)
+      ? h("small.warn", `Disconnected, ${duration(until_ms - now())} to return`)
       : h("small", `${PROTOCOLS[door]}, for ${duration(now() - since_ms)}`);
   return [`Session ${session}`, note];
 }
@@ -79,10 +79,10 @@ function summary(queue) {
   const figure = (name, value) => h("div", h("dt", name), h("dd", value));
   const problem = ({ severity, text, cause, next }) =>
     h("div.lead.marked", mark(severity), h("p", capitalize(text), h("small", `${cause} ${next}`)));
-  const target = queue.kind === "queue" && queue.settings.find(({ name }) => name === "dead-letters-to")?.value;
+  const topic =
+    queue.topic && maySee(queue.topic) ? h("a", { href: route("topic", queue.topic) }, queue.topic) : queue.topic;
   return [
-    queue.topic && h("p.soft", "A subscription of ", h("a", { href: route("topic", queue.topic) }, queue.topic), "."),
-    target && h("p.soft", "Its dead letters go to ", queueLink(target), "."),
+    topic && h("p.soft", "A subscription of ", topic, "."),
     h("div", queue.problems.map(problem)),
     h(
       "dl.figures",
@@ -102,15 +102,18 @@ export function queueScreen(name) {
 
   async function load() {
     const queue = await call("queue/inspect", { name });
+    const targetName = queue.settings.find((setting) => setting.name === "dead-letters-to")?.value;
+    const target = targetName && maySee(targetName) && (await call("queue/inspect", { name: targetName }));
     // The server leaves the keys out for who may not read messages.
-    return { queue, page: queue.keys && (await messages.load(queue)) };
+    return { queue, targetName, target, page: queue.keys && (await messages.load(queue)) };
   }
 
-  function view({ queue, page }) {
+  function view({ queue, targetName, target, page }) {
     const runs = queue.runs.filter(isRecent);
     const all = queue.waiting + queue.held + queue.delayed + queue.dead;
     const maySend = queue.kind === "queue" && may(name, "publish");
-    const mayReplay = queue.kind === "subscription" && queue.state !== "paused" && may(name, "manage");
+    // Who sees the topic replays there, beside its archive.
+    const mayReplay = queue.topic && !maySee(queue.topic) && queue.state !== "paused" && may(name, "manage");
     const mayDelete = queue.kind !== "dlq" && (may(name, "admin") || (queue.topic && may(queue.topic, "admin")));
     return [
       head(
@@ -126,6 +129,7 @@ export function queueScreen(name) {
           chart(queue.history),
           runs.length > 0 && section("Runs", null, runList(runs)),
           queue.reasons?.top.length > 0 && deadLetters(queue, messages.showDead),
+          targetName && deadLetterQueue(targetName, target),
           page
             ? messages.view(queue, page)
             : section("Messages", null, h("p.empty", "Reading them needs the right inspect or manage.")),

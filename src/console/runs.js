@@ -15,7 +15,7 @@ const isReal = (run) => run.kind in RUN_KINDS;
 const isRunning = (run) => run.state === "running";
 export const isRecent = (run) => isReal(run) && (isRunning(run) || now() - run.ended_ms < RECENT);
 export const isRetrying = (runs, queue) =>
-  runs.some((run) => run.queue === queue && run.kind === "redrive" && isRunning(run));
+  runs.some((run) => run.queue === queue && ["redrive", "move"].includes(run.kind) && isRunning(run));
 
 function progress({ state, moved, total }) {
   // The total includes what a filter leaves out.

@@ -17,7 +17,8 @@ function watchMessage(id, queue) {
       life(message ?? sent),
       answers(
         closeButton("Close", { autofocus: true }),
-        message?.state !== "gone" && h("a", { href: route("message", id, queue) }, "Open the message"),
+        message?.state !== "gone" &&
+          h("a", { href: route("message", id, message?.queue ?? queue) }, "Open the message"),
       ),
     ],
   });
