@@ -1,0 +1,480 @@
+// The console in Chromium, against three real nodes. The tests share the cluster and one tab, because starting them is
+// what costs most; each makes the queues that it needs. What a button has done is checked with holdfastctl or a client.
+import assert from "node:assert/strict";
+import { after, afterEach, before, describe, it } from "node:test";
+import { Cluster, until } from "../e2e/lib.mjs";
+import { Tab, isFull, launch } from "./browser.mjs";
+import { Queue } from "./clients.mjs";
+
+let cluster, browser, tab, page;
+let served; // the node that the tab talks to: a follower, at first
+
+const ctl = (...words) => cluster.ctl(1, ...words);
+const newQueue = (name, ...settings) => new Queue(cluster, "queue", name, ...settings);
+const newKey = (name, allow) => ctl("key", "create", name, "--allow", allow);
+const email = (n) => ({
+  body: JSON.stringify({ to: `reader${n}@mail.example`, template: "digest" }),
+  publisherkey: n % 3 ? "digest-de" : "digest-en",
+  attributes: { campaign: "winter" },
+});
+
+const ONLY_FULL = { skip: !isFull };
+
+describe("the console", () => {
+  before(async () => {
+    cluster = await Cluster.up();
+    const leader = await cluster.waitLeader();
+    served = cluster.info.nodes.find((node) => node.id !== leader);
+    ctl("queue", "delete", cluster.info.queue, "--yes");
+    browser = await launch();
+    tab = await Tab.open(browser, served.admin);
+    page = tab.page;
+  });
+
+  afterEach(() => assert.deepEqual(tab.errors.splice(0), []));
+
+  after(async () => {
+    await browser?.close();
+    cluster?.down();
+  });
+
+  it("signs in with a good key only, and keeps it for the tab only", async () => {
+    await tab.sees("holdfastctl key create");
+    await tab.submitKey({ id: "local", secret: "wrong" });
+    await tab.sees("There is no key with this id and secret.");
+    await tab.examine("sign-in");
+    await tab.signIn(cluster.info.access_key);
+    await page.reload();
+    await tab.isLive();
+    assert.deepEqual(await page.context().storageState(), { cookies: [], origins: [] });
+  });
+
+  it("leads from an empty cluster to a test message that a consumer acknowledges", async () => {
+    await tab.visit("runs", "There has been no run yet.");
+    await tab.visit("topics", "There is no topic");
+    await tab.visit("", "No queues yet");
+    await tab.examineIfFull("overview-empty");
+    await tab.click("New queue");
+    await tab.fill({ Name: "not a name" });
+    await tab.click("Create");
+    await tab.dialog.getByRole("alert").waitFor();
+    await tab.examineIfFull("new-queue");
+    await tab.fill({ Name: "demo" });
+    await tab.click("Create");
+    await tab.sees("shown only this once");
+    await tab.examineIfFull("new-queue-logins");
+    const [, password] = (await tab.dialog.innerText()).match(/demo-subscriber\s+(\w+)/);
+    await tab.link("Open the queue").click();
+    await tab.sees("None are waiting.");
+    await tab.examineIfFull("queue-empty");
+
+    await tab.click("Send a test message");
+    await tab.fill({ Body: "is anybody there?" });
+    await tab.examine("test-message");
+    await tab.click("Send");
+    await tab.sees("It waits for a consumer.");
+    const consumer = await cluster.subscriber(1, { password });
+    const { id, body } = await consumer.message();
+    assert.equal(body, "is anybody there?");
+    await tab.sees("A consumer has it");
+    await consumer.ask({ id, ack: 1 });
+    await tab.sees("It has left the queue");
+    await tab.examineIfFull("test-message-life");
+    await tab.answer("Close");
+
+    await tab.click("Delete this queue");
+    await tab.answer(/^Delete it with/);
+    assert.deepEqual(ctl("queue", "list").queues, []);
+    await tab.visit("queue/demo", "Nothing here");
+  });
+
+  it("says what is wrong, lists the worst queue first, and shows its holders, keys and messages", async () => {
+    newQueue("alerts");
+    const emails = newQueue("emails");
+    await emails.addDeadLetters(30, "smtp timeout", email);
+    await emails.addDeadLetters(4, "mailbox unknown", email);
+    await emails.publish(18, email);
+    const consumer = await emails.consumer(3);
+
+    await tab.visit("", /emails: 34 dead letters.*smtp timeout/);
+    await page.mouse.move(0, 0);
+    await tab.sees(/emails 15 3 34 .* alerts 0 0 0/);
+    await tab.sees(/Node \d leader/);
+    await tab.examine("overview");
+    await tab.visit("queues", "emails 15 3 34");
+    await tab.examine("queues");
+    await tab.fill({ "Filter by name": "lert" });
+    await tab.sees(/Out \/s alerts 0 0 0(?!.*emails)/);
+
+    await tab.visit("queue/emails", "Waiting 15 Held 3 Delayed 0 Dead 34");
+    await tab.sees(/Session \d+ WebSocket.* 3 of 3/);
+    await tab.sees("digest-de 12 digest-en 6");
+    await tab.examine("queue");
+    await tab.click("Next page");
+    await tab.sees("reader17@");
+    await tab.fill({ "Id, key": "reader9@" });
+    await tab.sees(/Tries \S+ digest-en \S+reader9@\S+ 0 Consumers/);
+    await tab.click(/^End session/);
+    await tab.answer("End it and release 3");
+    await until(() => consumer.closeCode);
+  });
+
+  it("lets a dead letter be found, understood and retried with the keyboard alone", async () => {
+    const invoices = newQueue("invoices");
+    await invoices.addDeadLetters(2, "printer on fire");
+    const [id] = await invoices.addDeadLetters(1, "no such customer", email);
+    const consumer = await invoices.consumer(5);
+
+    await tab.visit("runs", "Runs");
+    await page.keyboard.press("?");
+    await tab.examineIfFull("shortcuts");
+    await page.keyboard.press("Escape");
+    await page.keyboard.type("go");
+    await tab.sees("invoices: 3 dead letters");
+    await tab.reachAndEnter(tab.link("invoices"));
+    await tab.reachAndEnter(tab.button("no such customer"));
+    await tab.sees(/Tries \S+ no such customer/);
+    await page.keyboard.press("j");
+    await page.keyboard.press("Enter");
+    await tab.sees("Dead after 1 delivery: no such customer");
+    await tab.sees(/Published .* Rejected by a consumer .* "to": "reader0@mail.example".* campaign winter/);
+    await tab.examine("message");
+    await tab.reachAndEnter(tab.button("Retry 1"));
+    assert.equal((await consumer.message()).id, id);
+    await tab.sees("Retried");
+
+    await page.keyboard.type("/invo");
+    await page.getByRole("option").waitFor();
+    await tab.examineIfFull("search");
+    await page.keyboard.press("Enter");
+    await tab.reachAndEnter(tab.button("Retry 2"));
+    await tab.sees("Retry 2 dead letters of invoices?");
+    await tab.reachAndEnter(tab.button("Retry 2"));
+    await tab.sees("Held 3 Delayed 0 Dead 0");
+    await page.keyboard.press("/");
+    await page.keyboard.insertText(id);
+    await page.keyboard.press("Enter");
+    await tab.sees("A consumer has it");
+  });
+
+  for (const kind of isFull ? ["queue", "subscription"] : ["queue"]) {
+    it(`says the number first, and retries or deletes just that many of one reason in a ${kind}`, async () => {
+      const source = kind === "queue" ? newQueue("webhooks") : new Queue(cluster, "topic", "events");
+      const queue = kind === "queue" ? source : new Queue(cluster, kind, "partner", "--topic", "events");
+      async function addDeadLetters(count, reason) {
+        await source.publish(count);
+        await queue.reject(count, reason);
+      }
+      await addDeadLetters(3, "410 Gone");
+      await addDeadLetters(25, "503, key=busy");
+
+      await tab.visit(`queue/${queue.name}`, "Dead 28");
+      await tab.click("Retry: 503, key=busy");
+      await tab.sees(/Retry 25 dead letters .* No consumer is connected/);
+      assert.equal(queue.show().dead_letter, 28);
+      await tab.examine(`retry-${kind}`);
+      await tab.answer("Try 10 first");
+      assert.equal(queue.show().dead_letter, 18);
+      await queue.reject(10, "503, key=busy");
+      await tab.sees("10 died again after a retry");
+
+      await tab.click("Delete: 410 Gone");
+      assert.ok(await tab.hasFocus(tab.button("Keep")));
+      await tab.examineIfFull(`delete-${kind}`);
+      await addDeadLetters(1, "410 Gone");
+      await tab.answer("Delete 3");
+      assert.equal(queue.show().dead_letter, 26);
+
+      await tab.click("410 Gone");
+      await tab.sees(/Tries \S+ 410 Gone message 0 1 Consumers/);
+      await tab.link("message 0").click();
+      await tab.click("Delete 1");
+      await tab.answer("Delete 1");
+      assert.equal(queue.show().dead_letter, 25);
+    });
+  }
+
+  it("retries many from the overview, in a run", ONLY_FULL, async () => {
+    const exports = newQueue("exports");
+    await exports.addDeadLetters(600, "disk full");
+    await exports.addDeadLetters(604, "disk full");
+    await tab.visit("", "exports: 1,204 dead letters");
+    await tab.reachAndEnter(tab.button("Retry 1,204"));
+    await tab.answer("Retry 1,204");
+    await tab.sees("Retry in exports: finished with 1,204 messages");
+    assert.equal(exports.show().dead_letter, 0);
+  });
+
+  it("follows a message into another queue that has the dead letters, and retries it", ONLY_FULL, async () => {
+    newQueue("failed-jobs");
+    const jobs = newQueue("jobs", "dead-letters-to=failed-jobs");
+    await tab.visit("queue/jobs", "Dead letters go to failed-jobs");
+    await tab.click("Send a test message");
+    await tab.click("Send");
+    await jobs.reject(1, "not a job");
+    await tab.sees("It died, and now waits in failed-jobs.");
+    await tab.answer("Close");
+    await tab.sees("where 1 message waits");
+    await tab.examine("dead-letter-queue");
+    await tab.click("Retry 1");
+    await tab.answer("Retry 1");
+    await until(() => jobs.show().messages === 1);
+  });
+
+  it("shows saved sessions, delayed messages, all settings and a topic without an archive", ONLY_FULL, async () => {
+    const queue = newQueue("reminders", "saved-session-timeout-secs=3600");
+    const [delayed] = await queue.publish(2, (n) => ({ body: "wake up", delay: n === 0 ? 36000 : 0 }));
+    const consumer = await queue.consumer(1);
+    await consumer.message();
+    await consumer.drop();
+    await tab.visit("queue/reminders", /Disconnected, \d+ min to return/);
+    await tab.click("Delayed 1");
+    await tab.click(/^Show all/);
+    await tab.click("Change on-reject, now dead");
+    await tab.dialog.getByRole("combobox").selectOption("discard");
+    await tab.answer("Save");
+    assert.equal(queue.show().settings["on-reject"], "discard");
+    await tab.examine("all-settings");
+    await tab.visit(`message/${delayed}`, "It is delayed for 10 h more.");
+
+    ctl("topic", "create", "ticks", "archive-max-bytes=0");
+    ctl("subscription", "create", "ticker", "--topic", "ticks");
+    await tab.visit("topic/ticks", "It has no archive.");
+    assert.equal(await tab.button(/^Replay/).count(), 0);
+    await tab.visit("queue/ticker", "A subscription of ticks.");
+    assert.equal(await tab.button(/^Replay/).count(), 0);
+    await tab.visit("queue/ticker.dlq", "Settings");
+    await tab.examine("subscription-dlq");
+  });
+
+  it("moves no row that has the focus, and keeps half-typed text through updates", ONLY_FULL, async () => {
+    const [first, second] = [newQueue("steady-a"), newQueue("steady-b")];
+    await first.publish(1);
+    await tab.visit("queues", "steady-b");
+    await tab.fill({ "Filter by name": "steady" });
+    await tab.click("Waiting");
+    await page.mouse.move(0, 0);
+    await tab.sees(/Out \/s steady-a 1 .* steady-b 0/);
+    await tab.link("steady-a").focus();
+    await second.publish(2);
+    await tab.sees(/steady-a 1 .* steady-b 2/);
+    assert.ok(await tab.hasFocus(tab.link("steady-a")));
+    await tab.link("steady-a").blur();
+    await tab.sees(/steady-b 2 .* steady-a 1/);
+
+    await tab.visit("queue/steady-a", "Settings");
+    await tab.click("Change max-deliveries, now 0");
+    await tab.fill({ Value: "4" });
+    await first.publish(1);
+    await page.getByText("Waiting 2", { exact: true }).waitFor();
+    await page.keyboard.type("2");
+    await tab.examineIfFull("setting");
+    await tab.answer("Save");
+    assert.equal(first.show().settings["max-deliveries"], 42);
+  });
+
+  it("counts a replay before it starts, shows its run, and stops it", async () => {
+    const news = new Queue(cluster, "topic", "news");
+    await news.publish(900, (n) => ({ body: `story ${n}`, kind: n % 3 ? "article" : "photo" }));
+    const app = new Queue(cluster, "subscription", "app", "--topic", "news");
+    await tab.visit("topics", "news 1 900");
+    await tab.examine("topics");
+    await tab.link("news").click();
+    await tab.click("New subscription");
+    await tab.fill({ Name: "cms", "Only these kinds": "article" });
+    await tab.click("Create");
+    await tab.answer("Close");
+
+    await tab.click("Replay to cms");
+    await tab.fill({ "Most per second": "1" });
+    await tab.examineIfFull("replay");
+    await tab.click("Count the messages");
+    await tab.sees("600 messages, which take at least 10 min");
+    await tab.examineIfFull("replay-counted");
+    assert.equal(ctl("queue", "show", "cms").messages, 0);
+    await tab.answer("Replay 600");
+    await tab.sees(/Replay in cms: [1-9]/);
+    await tab.examine("topic");
+    assert.equal(app.show().messages, 0);
+
+    await tab.click("Pause app");
+    await tab.answer("Pause");
+    assert.equal(app.show().state, "paused");
+    await tab.click("Send a test message");
+    await tab.answer("Send");
+    await tab.click("Resume app");
+    await until(() => app.show().messages === 1);
+
+    await tab.visit("runs", "Replay in cms");
+    await tab.examine("runs");
+    await tab.click("Stop: Replay in cms");
+    await tab.sees("Replay in cms: stopped after");
+    assert.equal(ctl("replay", "list").runs[0].state, "cancelled");
+  });
+
+  it("makes, renews and revokes a key, and the audit log says who did", async () => {
+    const rules = () => ctl("key", "list").keys.find((key) => key.id === "shop")?.allow;
+    await tab.visit("access", "You are signed in with it");
+    await tab.click("New key");
+    await tab.fill({ "Key id": "shop", "Queues and topics": "orders* emails" });
+    await page.getByLabel(/^publish/).check();
+    await tab.examineIfFull("new-key");
+    await tab.click("Create");
+    await tab.sees(/Secret \w{32}/);
+    await tab.answer("Close");
+    assert.equal(rules(), "orders*:publish emails:publish");
+    await tab.click("New secret for shop");
+    await tab.click("Make a new secret");
+    await tab.answer("Close");
+    await tab.sees("Its old secret is good until");
+    await tab.examine("access");
+    await tab.click("Revoke shop");
+    await tab.answer("Revoke the key");
+    assert.equal(rules(), undefined);
+
+    await tab.visit("audit", /local revoked the key shop .* local created the key shop/);
+    await tab.examine("audit");
+  });
+
+  it("adds new events to the audit log, and searches far back in it", ONLY_FULL, async () => {
+    newQueue("ancient");
+    await tab.visit("audit", "created the queue ancient");
+    const admin = await newQueue("restless").client("admin");
+    for (let n = 1; n <= 250; n++) await admin.ask({ cmd: "setcfg", "max-subscriber-capacity": n });
+    await tab.sees("max-subscriber-capacity 250");
+    await tab.visit("audit", /capacity 250 .* Show older ones/);
+    await tab.fill({ Person: "ancient" });
+    await tab.sees("created the queue ancient");
+  });
+
+  it("shows hostile names, reasons and bodies as text, within the layout", async () => {
+    const markup = `<img src=x onerror="alert(1)"></td><script>alert(2)</script>`;
+    const long = "W".repeat(120);
+    const queue = newQueue(long);
+    const [id] = await queue.addDeadLetters(1, `${markup}\u202e${long}`, () => ({
+      body: markup + long.repeat(20),
+      publisherkey: long,
+      attributes: { [markup + long]: markup + long },
+    }));
+    const [binary] = await queue.publish(1, () => ({ body: "/wD+", type: 2, publisherkey: long }));
+    const [exact] = await queue.publish(1, () => ({ body: '{"n":12345678901234567891}' }));
+
+    for (const path of ["", `message/${id}`, `queue/${long}`]) {
+      await tab.visit(path, "<img src=x onerror=");
+      assert.equal(await page.locator("main img, main script").count(), 0);
+      await tab.examineIfFull(`hostile-${path.split("/")[0] || "overview"}`);
+    }
+    await tab.click("Dead 1");
+    await tab.sees(/Tries \S+ <img/);
+    await tab.examine("hostile-dead");
+    await tab.click(/^Retry: <img/);
+    await tab.sees(/Retry 1 dead letter of .*<U\+202E>/);
+    await tab.examineIfFull("hostile-retry");
+    await tab.visit(`message/${binary}`, "3 bytes, in base64 /wD+");
+    await tab.visit(`message/${exact}`, "12345678901234567891");
+    await tab.visit("queue/%E0%A4%A", "Nothing here");
+    ctl("queue", "delete", long, "--yes");
+  });
+
+  it("offers each key what it may do, and signs it out when it is revoked", async () => {
+    const verbs = /^(Send a test|Retry 1|Delete 1|Delete this|Change max-deliveries|Change max-messages)/;
+    const offers = {
+      inspect: [],
+      "inspect,publish": ["Send a test"],
+      manage: ["Retry 1", "Delete 1", "Change max-deliveries"],
+      admin: ["Change max-messages", "Change max-deliveries", "Delete this"],
+    };
+    const nameFor = (rights) => `team-${rights.replace(",", "-")}`;
+    const key = newKey(
+      "team",
+      Object.keys(offers)
+        .map((rights) => `${nameFor(rights)}:${rights}`)
+        .join(" "),
+    );
+    newQueue("foreign");
+    for (const rights in offers) await newQueue(nameFor(rights)).addDeadLetters(1, "oops");
+
+    await tab.switchKey(key);
+    for (const rights in offers) {
+      await tab.visit(`queue/${nameFor(rights)}`, "Dead 1");
+      const labels = await tab
+        .button(verbs)
+        .evaluateAll((all) => all.map((button) => button.ariaLabel ?? button.textContent));
+      assert.deepEqual(
+        labels.map((label) => label.match(verbs)[0]),
+        offers[rights],
+      );
+    }
+    await tab.sees("Reading them needs the right inspect or manage.");
+    await tab.visit("", "4 things need attention");
+    assert.equal(await tab.button("Retry 1").count(), 1);
+    assert.doesNotMatch(await tab.front.innerText(), /foreign|Access|Nodes/);
+    await tab.visit("access", "Not with this key");
+    await tab.visit("queue/foreign", "Not with this key");
+    await tab.examineIfFull("refused");
+
+    ctl("key", "delete", "team", "--yes");
+    await tab.sees("The key was revoked");
+    await tab.signIn(cluster.info.access_key);
+  });
+
+  it("says that an action may have happened when its answer is lost, and does not repeat it", ONLY_FULL, async () => {
+    const queue = newQueue("doubtful");
+    await tab.visit("queue/doubtful", "Settings");
+    await page.route("**/admin/ask", async (route) => {
+      await route.fetch();
+      await route.abort();
+    });
+    await tab.click("Send a test message");
+    await tab.click("Send");
+    await tab.sees("It may have happened all the same");
+    await page.unrouteAll();
+    assert.equal(queue.show().messages, 1);
+  });
+
+  for (const [what, harm, repair] of [
+    ["falls silent", "pause", "resume"],
+    ["is killed", "kill", "start"],
+  ]) {
+    it(`shows that its node ${what}, and connects again by itself`, harm === "kill" ? ONLY_FULL : {}, async () => {
+      await tab.visit("queues", "New queue");
+      await cluster.command(harm, String(served.id));
+      try {
+        await tab.sees(/Connection lost\. The numbers are from \d\d:\d\d:\d\d/);
+        assert.ok(await tab.button("New queue").isDisabled());
+        await tab.examine(`lost-${harm}`);
+      } finally {
+        await cluster.command(repair, String(served.id));
+      }
+      await tab.isLive();
+      newQueue(`after-${harm}`);
+      await tab.sees(`after-${harm}`);
+    });
+  }
+
+  it("goes on after a killed leader, and says when there is none", async () => {
+    if ((await cluster.waitLeader()) === served.id) ctl("cluster", "step-down");
+    const leader = await cluster.waitLeader(served.id);
+    const third = cluster.info.nodes.find(({ id }) => id !== leader && id !== served.id).id;
+    await tab.visit("", `Node ${leader} leader`);
+    await cluster.command("kill", String(leader));
+    await tab.sees(new RegExp(`Node ${leader} unreachable.* No node can be spared`));
+    await tab.examineIfFull("node-down");
+
+    await cluster.command("kill", String(third));
+    await tab.sees(/This node reaches no leader.* Cluster: /);
+    await tab.examineIfFull("no-leader");
+    await tab.visit("runs", "Waiting for the cluster.");
+    await cluster.command("start", String(third));
+    await tab.isLive();
+    await tab.sees("These are the latest.");
+    await cluster.command("start", String(leader));
+  });
+
+  it("says how many queues it does not list, and finds them", ONLY_FULL, async () => {
+    for (let n = 10; n <= 60; n++) newQueue(`zone-${n}`);
+    await tab.visit("queues", /Not listed: \d+ more queue/);
+    await tab.fill({ "Filter by name": "zone-60" });
+    await tab.sees(/Out \/s zone-60 0(?!.*Not listed)/);
+  });
+});
