@@ -28,8 +28,10 @@ export function launch() {
 }
 
 /** Runs in the page. */
-async function findFaults() {
-  const { violations } = await window.axe.run({ resultTypes: ["violations"], preload: false });
+async function findFaults(withAxe) {
+  const { violations } = withAxe
+    ? await window.axe.run({ resultTypes: ["violations"], preload: false })
+    : { violations: [] };
   const tooWide = [...document.querySelectorAll("html, dialog")].filter((box) => box.scrollWidth > box.clientWidth);
   const slips = document.body.innerText.match(/.*(\bundefined\b|\bnull\b|NaN|\[object).*/g) ?? [];
   return [
@@ -42,6 +44,7 @@ async function findFaults() {
 export class Tab {
   /** Exceptions, violations of the Content-Security-Policy, and whatever else the browser has complained of. */
   errors = [];
+  examined = 0;
 
   static async open(browser, url) {
     const tab = new Tab();
@@ -161,7 +164,9 @@ export class Tab {
   async examine(name) {
     const { page } = this;
     if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(axe.source);
-    for (const [size, colorScheme] of LOOKS) {
+    // In the short form the looks take turns at axe-core, which costs most.
+    const turn = this.examined++ % LOOKS.length;
+    for (const [index, [size, colorScheme]] of LOOKS.entries()) {
       const look = `${name}-${size.width}-${colorScheme}`;
       await page.setViewportSize(size);
       await page.emulateMedia({ colorScheme });
@@ -169,7 +174,7 @@ export class Tab {
         const path = join(process.env.CONSOLE_SHOTS, `${look}.png`);
         await page.screenshot({ path, fullPage: !(await this.dialog.isVisible()), caret: "initial" });
       }
-      assert.deepEqual({ [look]: await page.evaluate(findFaults) }, { [look]: [] });
+      assert.deepEqual({ [look]: await page.evaluate(findFaults, isFull || index === turn) }, { [look]: [] });
     }
   }
 }
