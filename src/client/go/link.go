@@ -56,8 +56,9 @@ func (l *link) connect(ctx context.Context, login any) (*frame, *Error) {
 	defer cancel()
 	for l.connection == nil || l.backOff(ctx) {
 		l.attempt++
-		l.connection = &connection{url: l.queue.urls[l.attempt%len(l.queue.urls)], began: time.Now()}
-		l.ws, l.err = l.queue.open(ctx, l.url, l.attempt/len(l.queue.urls))
+		rounds, index := l.attempt/len(l.queue.urls), l.attempt%len(l.queue.urls)
+		l.connection = &connection{url: l.queue.urls[index], began: time.Now()}
+		l.ws, l.err = l.queue.open(ctx, l.url, rounds+index)
 		if login == nil && (l.err == nil || l.err.Code == CodeCertificate) {
 			return nil, l.err
 		} else if l.err == nil {
@@ -88,17 +89,17 @@ func (l *link) backOff(ctx context.Context) bool {
 	return receive(ctx, time.After(l.pause/2+time.Duration(l.random.Int63n(int64(l.pause/2)))))
 }
 
-func (q *Queue) open(ctx context.Context, url string, round int) (*websocket.Conn, *Error) {
+func (q *Queue) open(ctx context.Context, url string, turn int) (*websocket.Conn, *Error) {
 	ctx, cancel := context.WithTimeout(ctx, deadAfterBeats*q.options.Heartbeat)
 	defer cancel()
-	// One name may stand for all nodes: each round begins with another of its addresses.
+	// One name may stand for all nodes: each turn begins with another of its addresses.
 	dial := func(_ context.Context, network, address string) (conn net.Conn, err error) {
 		host, port, _ := net.SplitHostPort(address)
 		dialer := tls.Dialer{Config: &tls.Config{RootCAs: q.roots, ServerName: host}}
 		found, err := net.DefaultResolver.LookupHost(ctx, host)
 		sort.Strings(found)
 		for i := 0; i < len(found) && conn == nil && !isBadCertificate(err); i++ {
-			conn, err = dialer.DialContext(ctx, network, net.JoinHostPort(found[(round+i)%len(found)], port))
+			conn, err = dialer.DialContext(ctx, network, net.JoinHostPort(found[(turn+i)%len(found)], port))
 		}
 		return conn, err
 	}
@@ -172,7 +173,7 @@ func (c *connection) read(heartbeat time.Duration) {
 		case websocket.CloseStatus(err) == websocket.StatusMessageTooBig:
 			c.err = errorf(CodeTooLarge, "the message is longer than the queue's max-ws-msg-len")
 		case err != nil:
-			c.err = errorf(CodeConnection, "%s: the connection has ended: %w", c.url, err)
+			c.err = &Error{CodeConnection, c.url + ": the connection has ended", err}
 		default:
 			c.frames <- &f
 		}

@@ -14,12 +14,12 @@ const PASSING = [109, 500, 501, 502, 503, 504, 505, 620, Code.TOO_LARGE, Code.CE
 /** setTimeout in seconds, which never fires for Infinity (setTimeout would at once). */
 export const after = (secs, action) => (secs * 1000 < 2 ** 31 ? setTimeout(action, secs * 1000) : undefined);
 
-/** One name may stand for all nodes: each round begins with another of its addresses. */
-const rotatingLookup = (round) => (host, options, done) =>
+/** One name may stand for all nodes: each turn begins with another of its addresses. */
+const rotatingLookup = (turn) => (host, options, done) =>
   dns.lookup(host, { ...options, all: true }, (error, found) => {
     if (error) return done(error);
     found.sort((a, b) => a.address.localeCompare(b.address));
-    done(null, [...found.splice(round % found.length), ...found]);
+    done(null, [...found.splice(turn % found.length), ...found]);
   });
 
 class Connection {
@@ -30,8 +30,8 @@ class Connection {
   #onReplies = []; // replies come in the order of the requests
   #silentBeats = 1; // counts the beat that is under way, unless something was heard in it
 
-  constructor(url, round, { ca, heartbeat }, onOpen) {
-    const options = { ca, perMessageDeflate: false, autoSelectFamily: true, lookup: rotatingLookup(round) };
+  constructor(url, turn, { ca, heartbeat }, onOpen) {
+    const options = { ca, perMessageDeflate: false, autoSelectFamily: true, lookup: rotatingLookup(turn) };
     const socket = (this.#socket = new WebSocket(url, options));
     const fail = (code, reason) => this.end(new HoldfastError(code, `${url}: ${reason}`));
     // Beats are counted, not time: a handler that blocks the event loop must not make the line look dead.
@@ -125,9 +125,9 @@ export class Link {
     for (let attempt = Math.floor(Math.random() * 2 ** 16); !signal.aborted; attempt++) {
       this.#outage ??= after(this.#options.outageTimeout, () => this.#giveUp());
       const url = urls[attempt % urls.length];
-      const round = Math.floor(attempt / urls.length);
+      const turn = Math.floor(attempt / urls.length) + (attempt % urls.length);
       const began = performance.now();
-      this.#connection = new Connection(url, round, this.#options, (open) => this.#logIn(open, url));
+      this.#connection = new Connection(url, turn, this.#options, (open) => this.#logIn(open, url));
       const error = (this.#lastError = await this.#connection.ended);
       if (!PASSING.includes(error.code) || (!this.#role && error.code === Code.CERTIFICATE)) this.stop(error);
       this.#role?.lost(error);

@@ -102,7 +102,8 @@ def explain(url: str, error: Exception) -> HoldfastError:
         return HoldfastError(Code.NO_SUCH_QUEUE, f"{url}: there is no such queue")
     if isinstance(error, websockets.ConnectionClosed) and error.rcvd and error.rcvd.code == 1009:
         return HoldfastError(Code.TOO_LARGE, "the message is longer than the queue's max-ws-msg-len")
-    return HoldfastError(Code.CONNECTION, f"{url}: {str(error) or 'the connection has ended'}")
+    cause = "" if isinstance(error, websockets.ConnectionClosed) else str(error)
+    return HoldfastError(Code.CONNECTION, f"{url}: {cause or 'the connection has ended'}")
 
 
 class Connection:
@@ -212,10 +213,10 @@ class Link:
             if self._outage.cancelled():
                 self._outage = self._loop.call_later(self._options.outage_timeout, self._give_up)
             attempt += 1
-            turn, index = divmod(attempt, len(self._options.urls))
+            rounds, index = divmod(attempt, len(self._options.urls))
             began = self._loop.time()
             self._connection = Connection(self._options.urls[index])
-            error = await self._connection.run(self._options, turn, self._log_in)
+            error = await self._connection.run(self._options, rounds + index, self._log_in)
             self._last_reason = error.reason
             if error.code not in PASSING or (not self._role and error.code == Code.CERTIFICATE):
                 self.stop(error)
