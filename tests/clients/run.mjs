@@ -52,6 +52,7 @@ class Stage {
   cast = new Set(); // the plays of a scenario with faults of nodes
   #meeting;
   #victim;
+  #creating = Promise.resolve();
 
   constructor(cluster) {
     this.cluster = cluster;
@@ -63,11 +64,10 @@ class Stage {
     return JSON.parse((await promisify(execFile)(program("ctl", "holdfastctl"), all)).stdout);
   }
 
+  /** One after the other: on a busy machine, many at once take longer than the server waits. */
   async create(kind, name, ...args) {
-    writeFileSync(
-      join(this.cluster.dir, `${name}.json`),
-      JSON.stringify(await this.ctl(kind, "create", name, ...args)),
-    );
+    this.#creating = this.#creating.then(() => this.ctl(kind, "create", name, ...args));
+    writeFileSync(join(this.cluster.dir, `${name}.json`), JSON.stringify(await this.#creating));
     return name;
   }
 
