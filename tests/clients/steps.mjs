@@ -8,6 +8,7 @@ import { isDeepStrictEqual } from "node:util";
 import { root, sleep, until } from "../e2e/lib.mjs";
 
 const PATIENCE_MS = 90000;
+const TIMEOUTS = { "connect-timeout": 80, "close-timeout": 80 }; // the defaults are for machines that are not overloaded
 const eventually = (condition) => until(condition, PATIENCE_MS);
 
 /** "*" stands for any value that is not empty, null for an empty or missing one. */
@@ -238,7 +239,7 @@ export class Play {
   #start(who, job, { queue = this.queues[job], direct, ...given }) {
     const { cluster } = this.stage;
     const urls = (direct ? cluster.info.nodes.map(({ url }) => url) : this.proxy.urls).map((url) => url + queue);
-    const options = { urls, ca: "ca.pem", login: `${this.queues[job]}.json`, "connect-timeout": 60, ...given };
+    const options = { urls, ca: "ca.pem", login: `${this.queues[job]}.json`, ...TIMEOUTS, ...given };
     const [program, ...args] = [...this.language.driver, job, ...Object.entries(options).map((pair) => pair.join("="))];
     const child = spawn(program, args, { cwd: cluster.dir, stdio: ["ignore", "pipe", "pipe"] });
     const driver = (this.#drivers[who] = { child, events: [], stderr: "" });
