@@ -345,7 +345,7 @@ static void
 growing(struct sentences *s, const struct subject *of)
 {
     const struct queue_facts *f = of->queue;
-    bytes_printf(&s->text, "%s waiting, %s more than %s ago.",
+    bytes_printf(&s->text, "%s waiting, up by %s in the last %s.",
                  counted(f->waiting, "message").text,
                  number(f->waiting - f->earlier_waiting).text,
                  duration(facts_age_ms(f->earlier_ms, of->now_ms)).text);

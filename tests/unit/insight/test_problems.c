@@ -51,7 +51,7 @@ static const struct {
       .consumers = 1,
       .earlier_waiting = 5,
       .earlier_ms = NOW - MINUTE_MS},
-     "warn growing: 15 messages waiting, 10 more than 60 seconds ago."},
+     "warn growing: 15 messages waiting, up by 10 in the last 60 seconds."},
     {{.waiting = 1, .oldest_age_ms = 5 * MINUTE_MS, .consumers = 1},
      "warn backlog: 1 message waiting, the oldest for 5 minutes."},
     {{.messages_percent = 79, .memory_percent = 79}, ""},
