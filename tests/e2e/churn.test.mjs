@@ -76,7 +76,7 @@ async function inUse() {
 }
 
 /** Waits until all clients but the residents are gone, and what the nodes use is back at the base. */
-async function sample(t, what, base) {
+async function sample(t, what, base, allowedKib = ALLOWED_KIB) {
   await admin.ask({ cmd: "setcfg", "no-reply-timeout-secs": 1 });
   await Promise.all(patient.splice(0));
   await admin.ask({ cmd: "setcfg", "no-reply-timeout-secs": 10 });
@@ -87,7 +87,7 @@ async function sample(t, what, base) {
     if (!base) return true;
     assert.deepEqual(now.fds, base.fds, "descriptors are left");
     const growth = now.kib.map((kib, i) => kib - base.kib[i]);
-    assert.ok(Math.max(...growth) <= ALLOWED_KIB, `the nodes grew by ${growth.join(", ")} KiB; at most ${ALLOWED_KIB}`);
+    assert.ok(Math.max(...growth) <= allowedKib, `the nodes grew by ${growth.join(", ")} KiB; at most ${allowedKib}`);
     return true;
   });
   t.diagnostic(`${what}: descriptors ${now.fds.join(" ")}, resident KiB ${now.kib.join(" ")}`);
@@ -119,13 +119,17 @@ test(`${TOTAL} connections come and go, and nothing of them is left`, async (t) 
   }
 });
 
+// The allocator keeps more of a round in which more connections happened to be open at once. A leak grows in every round.
 test(`${CUT.connections} compressed connections cut in a message, ${CUT.rounds} times, leave nothing`, async (t) => {
-  let base;
+  const rounds = [];
   const roles = ["publisher", "subscriber", "admin", ""];
   for (let i = 1; i <= CUT.rounds; i++) {
     await Promise.all(Array.from({ length: CUT.connections }, (_, k) => cutMidMessage(cluster, k % 3, roles[k % roles.length])));
-    const now = await sample(t, `round ${i}`, base);
-    base ??= now;
+    rounds.push(await sample(t, `round ${i}`, rounds[0], 4 * ALLOWED_KIB));
+  }
+  for (const node of pids().keys()) {
+    const steps = rounds.slice(1).map((round, i) => round.kib[node] - rounds[i].kib[node]);
+    assert.ok(Math.min(...steps) <= ALLOWED_KIB / steps.length, `node ${node + 1} grew by ${steps.join(", ")} KiB`);
   }
 });
 

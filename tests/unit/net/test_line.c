@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 static struct rig rig;
@@ -212,6 +213,8 @@ START_TEST(what_a_stalled_client_sent_before_it_closed_is_taken)
     rig_hold(&rig);
     for (int i = 0; i < 20; i++)
         say("PUB and forget\n");
+    int unsent = 0; /* the reset would throw away what the client's kernel still has */
+    AWAIT(ioctl(client.fd, TIOCOUTQ, &unsent) == 0 && unsent == 0);
     client_free(&client);
     rig_release(&rig);
     rig_await_closed(&rig, 1);

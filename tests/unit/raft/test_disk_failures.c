@@ -35,11 +35,26 @@ static _Atomic int writes_after_failure;
 static _Atomic pid_t writer;
 static _Atomic pid_t syncer;
 static _Atomic unsigned sync_sleep_us;
+static _Atomic bool are_snapshots_full;
+
+static bool
+is_snapshot(int fd)
+{
+    char link[64];
+    char path[1024] = "";
+    (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    return readlink(link, path, sizeof path - 1) > 0 &&
+           strstr(path, "/snapshots/") != NULL;
+}
 
 static ssize_t
 failing_pwritev(int fd, const struct iovec *iov, int count, off_t offset)
 {
     writer = gettid();
+    if (are_snapshots_full && is_snapshot(fd)) {
+        errno = ENOSPC;
+        return -1;
+    }
     if (fail_writes_after >= 0 && fail_writes_after-- == 0) {
         errno = fail_errno;
         fail_writes_after = 0;
@@ -192,10 +207,9 @@ START_TEST(no_room_for_a_snapshot_is_not_the_end)
     for (int i = 0; i < 60; i++)
         diskrig_poll(&g, 1);
     diskrig_settle(&g);
-    fail_errno = ENOSPC;
-    fail_writes_after = 0;
+    are_snapshots_full = true; /* not the log, which may still be writing */
     diskrig_snapshot(&g, 600000);
-    fail_writes_after = -1;
+    are_snapshots_full = false;
     ck_assert_int_eq(g.fatal, ST_OK);
     struct rlog_status s;
     rlog_get_status(g.r, &s);
