@@ -174,7 +174,8 @@ test("other methods and paths are refused; nothing outside is reached", async ()
   }
 });
 
-const residentKb = (pid) => Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]);
+/** Without the pages of its program and libraries, which come and go as the kernel likes. */
+const residentKb = (pid) => Number(/RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]);
 
 test("a GiB to the ops port is refused and costs nothing", async () => {
   const before = residentKb(follower.pid);
@@ -197,7 +198,8 @@ test("a GiB to the ops port is refused and costs nothing", async () => {
       s.on("close", () => { assert.ok(left > 0, "it was cut off before its end"); done(); });
     });
   }
-  assert.ok(residentKb(follower.pid) - before < 8192, "memory");
+  const grown = residentKb(follower.pid) - before;
+  assert.ok(grown < 8192, `it grew by ${grown} KiB, from ${before}`);
   assert.equal((await get(`${follower.http}/livez`)).status, 200);
 });
 
