@@ -57,7 +57,7 @@ function verdict(overview) {
       all > problems.length && h("p.empty", `These are the worst ${problems.length}.`),
     );
   }
-  const traffic = total.out > 0 ? `${rate(total.out)} messages a second go through` : "Nothing is going through";
+  const traffic = total.out > 0 ? `${rate(total.out)} messages a second go through` : "There is no traffic in";
   const summary = `${traffic} ${count(total.queues, "queue")}, and ${count(total.waiting, "message waits", "messages wait")}.`;
   return h("div", h("h1", isLive() ? "All is well" : "All was well"), total.queues > 0 && h("p.lead", summary));
 }
