@@ -56,6 +56,11 @@ type delivery struct {
 	again  *frame // the same message, if it has come since the answer was sent
 }
 
+// cameBack says that f is the next delivery after our give-back, and no replay. Either may be nil.
+func (d *delivery) cameBack(f *frame) bool {
+	return d != nil && f != nil && d.answer["retry"] != nil && f.Deliveries > d.Deliveries
+}
+
 type consumer struct {
 	*link
 	retryDelay  float64
@@ -64,7 +69,8 @@ type consumer struct {
 	inHand      map[string]*delivery
 	slots       chan struct{} // one for each running handler: those of a lost session count too
 	handled     chan *delivery
-	unconfirmed []*delivery // in the order of their answers
+	unconfirmed []*delivery          // in the order of their answers
+	toRepeat    map[string]*delivery // answers of a lost connection, until the replay shows which have counted
 	hasReceived bool
 }
 
@@ -85,7 +91,7 @@ func (q *Queue) Consume(ctx context.Context, options ConsumeOptions, handler Han
 		abortNow()
 	}()
 	c := consumer{
-		link: q.newLink(q.options.OutageTimeout), handler: handler, stop: stop, abort: abort,
+		link: q.newLink(q.options.OutageTimeout), handler: handler, stop: stop, abort: abort, toRepeat: map[string]*delivery{},
 		retryDelay: float64(orDefault(options.RetryDelaySecs, 1)), inHand: map[string]*delivery{},
 		slots: make(chan struct{}, orDefault(options.Capacity, 1)), handled: make(chan *delivery),
 	}
@@ -106,7 +112,7 @@ func (c *consumer) run() error {
 		switch reply, err := c.connect(ctx, login); {
 		case err == nil:
 			c.hasReceived, login["sessionid"], refusedAt = login["sessionid"] != nil, reply.SessionID, time.Time{}
-			if err := c.serve(); err != nil {
+			if err := c.serve(login["capacity"]); err != nil {
 				return err
 			}
 		case c.abort.Err() != nil:
@@ -126,11 +132,13 @@ func (c *consumer) run() error {
 }
 
 // serve returns when the connection has ended, with an error if another one is of no use.
-func (c *consumer) serve() error {
+func (c *consumer) serve(capacity any) error {
 	defer c.end()
 	for _, d := range c.unconfirmed {
-		d.again = nil
-		c.send(c.abort, toJSON(d.answer))
+		c.toRepeat[d.ID] = d
+	}
+	if c.unconfirmed = nil; len(c.toRepeat) > 0 {
+		c.send(c.abort, toJSON(map[string]any{"capacity": capacity})) // its reply comes behind the replay
 	}
 	for stop, isLoggedOut := c.stop.Done(), false; c.abort.Err() == nil; {
 		if stop == nil && !isLoggedOut && len(c.inHand) == len(c.unconfirmed) {
@@ -151,6 +159,11 @@ func (c *consumer) serve() error {
 				return errorf(f.Code, "%s", f.Reason)
 			} else if f.Status != "" && (f.ID != "" || f.Code != 0) && len(c.unconfirmed) > 0 {
 				f = c.confirm(f.Code) // the replies to capacity and logout have no id
+			} else if f.Status != "" {
+				for id, d := range c.toRepeat {
+					delete(c.toRepeat, id)
+					c.sendAnswer(d)
+				}
 			}
 			if f != nil && f.Type != 0 && !isLoggedOut {
 				c.deliver(f)
@@ -163,10 +176,11 @@ func (c *consumer) serve() error {
 
 func (c *consumer) deliver(f *frame) {
 	c.hasReceived, f.Deliveries = true, orDefault(f.Deliveries, 1)
-	if known := c.inHand[f.ID]; known != nil {
+	if known := c.inHand[f.ID]; known != nil && !c.toRepeat[f.ID].cameBack(f) {
 		known.again = f
 		return
 	}
+	delete(c.toRepeat, f.ID)
 	c.inHand[f.ID] = &delivery{frame: f, answer: map[string]any{"id": f.ID, "ack": 1}}
 	go c.handle(c.inHand[f.ID])
 }
@@ -211,7 +225,7 @@ func (c *consumer) confirm(code int) *frame {
 		return nil
 	}
 	delete(c.inHand, d.ID)
-	if code == notHeld || d.again != nil && d.answer["retry"] != nil && d.again.Deliveries > d.Deliveries {
+	if code == notHeld || d.cameBack(d.again) {
 		return d.again
 	}
 	return nil

@@ -86,7 +86,7 @@ func (l *link) backOff(ctx context.Context) bool {
 	} else if l.pause > longestPause {
 		l.pause = longestPause
 	}
-	return receive(ctx, time.After(l.pause/2+time.Duration(l.random.Int63n(int64(l.pause/2)))))
+	return !receive(ctx, time.After(l.pause/2+time.Duration(l.random.Int63n(int64(l.pause/2))))).IsZero()
 }
 
 func (q *Queue) open(ctx context.Context, url string, turn int) (*websocket.Conn, *Error) {
@@ -135,10 +135,7 @@ func (c *connection) logIn(ctx context.Context, login any, heartbeat time.Durati
 	c.frames = make(chan *frame, 4096) // more than the server leaves unanswered: a blocked send stops no reading
 	go c.read(heartbeat)
 	c.send(ctx, toJSON(login))
-	select {
-	case reply = <-c.frames:
-	case <-ctx.Done():
-	}
+	reply = receive(ctx, c.frames)
 	if c.isLoggedIn = reply != nil && reply.Code == 0; c.isLoggedIn {
 		return reply
 	}
@@ -181,7 +178,7 @@ func (c *connection) read(heartbeat time.Duration) {
 }
 
 func (c *connection) watch(ctx context.Context, heartbeat time.Duration) {
-	for receive(ctx, time.After(heartbeat)) {
+	for !receive(ctx, time.After(heartbeat)).IsZero() {
 		if beats := c.silentBeats.Add(1); beats > deadAfterBeats {
 			c.ws.CloseNow()
 		} else if beats > 1 {
@@ -194,14 +191,13 @@ func (c *connection) watch(ctx context.Context, heartbeat time.Duration) {
 	}
 }
 
-// receive waits for the channel, and is false if ctx ends first.
-func receive[T any](ctx context.Context, channel <-chan T) bool {
+// receive waits for the channel, and gives the zero value if ctx ends first.
+func receive[T any](ctx context.Context, channel <-chan T) (value T) {
 	select {
-	case <-channel:
-		return true
+	case value = <-channel:
 	case <-ctx.Done():
-		return false
 	}
+	return value
 }
 
 // toJSON is json.Marshal without the escapes for HTML, which would make a message up to six times as long.
@@ -213,7 +209,7 @@ func toJSON(request any) []byte {
 	return text.Bytes()
 }
 
-// put is the opposite of receive.
+// put waits for room in the channel, and is false if ctx ends first.
 func put[T any](ctx context.Context, channel chan<- T, value T) bool {
 	select {
 	case channel <- value:

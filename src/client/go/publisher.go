@@ -113,24 +113,19 @@ func encode(body []byte, options PublishOptions) []byte {
 
 // runPublisher keeps every publish until it is answered, and sends the unanswered ones again after each login.
 func (q *Queue) runPublisher() {
-	for {
-		select {
-		case <-q.closed.Done():
-			return
-		case first := <-q.publishes:
-			l, pending := q.newLink(q.options.OutageTimeout), []*publish{first}
-			var err *Error
-			for err == nil {
-				if _, err = l.connect(q.closed, q.options.Publisher.request("publisher")); err == nil {
-					pending = q.publishOn(l.connection, pending)
-				}
+	for first := receive(q.closed, q.publishes); first != nil; first = receive(q.closed, q.publishes) {
+		l, pending := q.newLink(q.options.OutageTimeout), []*publish{first}
+		var err *Error
+		for err == nil {
+			if _, err = l.connect(q.closed, q.options.Publisher.request("publisher")); err == nil {
+				pending = q.publishOn(l.connection, pending)
 			}
-			for len(q.publishes) > 0 {
-				pending = append(pending, <-q.publishes)
-			}
-			if q.closed.Err() == nil {
-				fail(pending, 0, err)
-			}
+		}
+		for len(q.publishes) > 0 {
+			pending = append(pending, <-q.publishes)
+		}
+		if q.closed.Err() == nil {
+			fail(pending, 0, err)
 		}
 	}
 }

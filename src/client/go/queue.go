@@ -96,7 +96,7 @@ func Connect(ctx context.Context, addresses string, options Options) (*Queue, er
 	if options.Listener == nil {
 		options.Listener = func(Event) {}
 	}
-	q := &Queue{options: options, urls: strings.Split(addresses, ",")}
+	q := &Queue{options: options, urls: strings.Split(strings.ReplaceAll(addresses, ", ", ","), ",")}
 	for _, address := range q.urls {
 		if u, err := url.Parse(address); err != nil || u.Scheme != "wss" || u.Host == "" {
 			return nil, errorf(CodeInvalid, "%q is not a wss:// address", address)

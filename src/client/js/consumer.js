@@ -37,6 +37,9 @@ const decode = (frame) => ({
   deadAt: frame.dead_at && new Date(frame.dead_at),
 });
 
+/** The delivery is the next one after our give-back, and no replay. */
+const cameBack = ({ answer, message }, again) => answer?.retry !== undefined && again.deliveries > message.deliveries;
+
 export class Consumer {
   #options;
   #link;
@@ -46,6 +49,7 @@ export class Consumer {
   #waiting = []; // for a handler, while those of a lost session use up the capacity
   #running = 0;
   #isStopping = false;
+  #isCatchingUp = false; // answers wait until the replay has shown which of them have counted
   #deadline;
 
   constructor(options) {
@@ -78,7 +82,13 @@ export class Consumer {
     this.#connection = connection;
     this.#session = { id: reply.sessionid, hasReceived: this.#session !== undefined };
     connection.onPush = (frame) => frame.body !== undefined && this.#deliver(decode(frame));
-    if (this.#isStopping) connection.request('{"capacity":1}'); // stop() may have come during the login
+    // The reply comes behind the replay. And stop() may have come during the login.
+    this.#isCatchingUp = this.#isStopping || [...this.#inHand.values()].some((entry) => entry.answer);
+    if (this.#isCatchingUp) connection.request(`{"capacity":${this.login().capacity}}`, () => this.#caughtUp());
+  }
+
+  #caughtUp() {
+    this.#isCatchingUp = false;
     for (const entry of this.#inHand.values()) if (entry.answer) this.#sendAnswer(entry);
     this.#advance();
   }
@@ -101,7 +111,7 @@ export class Consumer {
     if (!this.#connection) return; // the logout gives it back
     this.#session.hasReceived = true;
     const known = this.#inHand.get(message.id);
-    if (known) {
+    if (known && !(this.#isCatchingUp && cameBack(known, message))) {
       known.again = message;
       return;
     }
@@ -113,7 +123,7 @@ export class Consumer {
 
   #advance() {
     while (this.#waiting.length > 0 && this.#running < this.#options.capacity) this.#handle(this.#waiting.shift());
-    if (!this.#isStopping || this.#running > 0) return;
+    if (!this.#isStopping || this.#running > 0 || (this.#connection && this.#isCatchingUp)) return;
     if (this.#connection) this.#connection.request('{"logout":true}', () => this.#link.stop());
     else if (this.#inHand.size === 0) this.#link.stop();
     this.#connection = undefined;
@@ -138,7 +148,7 @@ export class Consumer {
       this.#link.tell("handler-failed", { error });
     }
     this.#running--;
-    this.#sendAnswer(entry);
+    if (!this.#isCatchingUp) this.#sendAnswer(entry);
     this.#advance();
   }
 
@@ -148,7 +158,7 @@ export class Consumer {
   }
 
   #answered(entry, reply) {
-    const { message, answer, again } = entry;
+    const { answer, again } = entry;
     if (reply.code === CANNOT_BE_DEAD_LETTER) {
       entry.answer = { id: answer.id, ack: 1 };
       return this.#sendAnswer(entry);
@@ -156,7 +166,6 @@ export class Consumer {
     if (reply.code && reply.code !== NOT_HELD) return this.#connection?.end(refusal(reply));
     this.#inHand.delete(answer.id);
     // A delivery that has crossed our answer is a mere replay, unless the answer did not end it.
-    const cameBack = answer.retry !== undefined && again?.deliveries > message.deliveries;
-    if (again && (reply.code === NOT_HELD || cameBack)) this.#deliver(again);
+    if (again && (reply.code === NOT_HELD || cameBack(entry, again))) this.#deliver(again);
   }
 }

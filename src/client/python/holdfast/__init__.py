@@ -38,8 +38,7 @@ class Queue:
 
     async def consume(self, handler: Handler, *, capacity: int = 1, retry_delay: int = 1) -> None:
         """Runs until closed or cancelled. A handler that returns acknowledges; one that raises gives back."""
-        if self._closing:
-            raise HoldfastError(Code.CLOSED, "the queue is closed")
+        check(not self._closing, "the queue is closed", Code.CLOSED)
         check(self._subscriber_login, "there is no login for a subscriber")
         check(callable(handler) and isinstance(capacity, int), "consume takes a handler and a whole capacity")
         check(isinstance(retry_delay, int) and retry_delay >= 0, "retry_delay must be whole seconds")
@@ -67,8 +66,8 @@ class Queue:
         await self.close()
 
     def _add(self, body: str | bytes, options: PublishOptions) -> asyncio.Future[str]:
-        if self._closing and not self._consumers:  # handlers may publish to their end
-            raise HoldfastError(Code.CLOSED, "the queue is closed")
+        # Handlers may publish to their end.
+        check(not self._closing or self._consumers, "the queue is closed", Code.CLOSED)
         return self._publisher.add(body, options)
 
     async def _close(self) -> None:

@@ -54,6 +54,10 @@ class Entry:
     answer: Frame = field(default_factory=dict)
     again: Frame | None = None  # a delivery of the same message since the answer was sent
 
+    def came_back(self, frame: Frame) -> bool:
+        """The delivery is the next one after our give-back, and no replay."""
+        return "retry" in self.answer and frame.get("deliveries", 1) > self.message.deliveries
+
 
 class Consumer:
     def __init__(self, options: Options, login: Frame, handler: Handler, capacity: int, retry_delay: int) -> None:
@@ -68,6 +72,7 @@ class Consumer:
         self._waiting: deque[Entry] = deque()  # for a handler, while those of a lost session use up the capacity
         self._running: dict[str, asyncio.Task[None]] = {}
         self._is_stopping = False
+        self._is_catching_up = False  # answers wait until the replay has shown which of them have counted
         self._link = Link(options, self)
         self.done = asyncio.create_task(self._run())
 
@@ -91,8 +96,13 @@ class Consumer:
         self._resume_until = math.inf if self._resume else 0
         self._resume = {"sessionid": reply["sessionid"], "replay": True}
         connection.on_push = self._deliver
-        if self._is_stopping:  # which may have begun during the login
-            connection.request('{"capacity":1}')
+        # The reply comes behind the replay. And stop() may have come during the login.
+        self._is_catching_up = self._is_stopping or any(entry.answer for entry in self._in_hand.values())
+        if self._is_catching_up:
+            connection.request(to_json({"capacity": self.login()["capacity"]}), self._caught_up)
+
+    def _caught_up(self, reply: Frame) -> None:
+        self._is_catching_up = False
         for entry in self._in_hand.values():
             self._send_answer(entry)
         self._advance()
@@ -119,7 +129,7 @@ class Consumer:
         if "body" not in frame or not self._connection:  # a notice; or the logout gives it back
             return
         self._resume_until = math.inf
-        if known := self._in_hand.get(frame["id"]):
+        if (known := self._in_hand.get(frame["id"])) and not (self._is_catching_up and known.came_back(frame)):
             known.again = frame
         else:
             entry = self._in_hand[frame["id"]] = Entry(Message(frame))
@@ -130,7 +140,7 @@ class Consumer:
         while self._waiting and len(self._running) < self._capacity:
             entry = self._waiting.popleft()
             self._running[entry.message.id] = asyncio.create_task(self._handle(entry))
-        if self._is_stopping and not self._running:
+        if self._is_stopping and not self._running and not (self._connection and self._is_catching_up):
             if self._connection:
                 self._connection.request('{"logout":true}', lambda reply: self._link.stop())
             elif not self._in_hand:
@@ -155,7 +165,7 @@ class Consumer:
 
     def _send_answer(self, entry: Entry) -> None:
         entry.again = None
-        if self._connection and entry.answer:
+        if self._connection and entry.answer and not self._is_catching_up:
             self._connection.request(to_json({"id": entry.message.id, **entry.answer}), partial(self._answered, entry))
 
     def _answered(self, entry: Entry, reply: Frame) -> None:
@@ -166,9 +176,7 @@ class Consumer:
         elif code in (0, NOT_HELD):
             del self._in_hand[entry.message.id]
             # A delivery that has crossed our answer is a mere replay, unless the answer did not end it.
-            if again := entry.again:
-                came_back = "retry" in entry.answer and again.get("deliveries", 1) > entry.message.deliveries
-                if code == NOT_HELD or came_back:
-                    self._deliver(again)
+            if entry.again and (code == NOT_HELD or entry.came_back(entry.again)):
+                self._deliver(entry.again)
         elif self._connection:
             self._connection.end(HoldfastError(code, reply["reason"]))

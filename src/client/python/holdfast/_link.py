@@ -42,9 +42,9 @@ class HoldfastError(Exception):
         return f"{self.reason} (code {self.code})"
 
 
-def check(condition: object, reason: str) -> None:
+def check(condition: object, reason: str, code: Code = Code.INVALID) -> None:
     if not condition:
-        raise HoldfastError(Code.INVALID, reason)
+        raise HoldfastError(code, reason)
 
 
 DEAD_AFTER_BEATS = 3

@@ -16,6 +16,7 @@ ALWAYS_FITS = 1024
 NEVER_FITS_ABOVE = 1024 * 1024
 # A repeated publish needs time to arrive, so the end of the dedup window is not used.
 USABLE_WINDOW = 0.9
+WIRE_NAMES = {"key": "publisherkey"}
 
 
 class PublishOptions(TypedDict, total=False):
@@ -36,9 +37,7 @@ def encode(body: str | bytes, options: PublishOptions) -> str:
     check(not unknown, f"publish has no option {', '.join(unknown)}")
     check(isinstance(body, str | bytes), "the body must be str or bytes")
     frame: Frame = {"body": body} if isinstance(body, str) else {"body": b64encode(body).decode(), "type": 2}
-    frame.update((name, value) for name, value in options.items() if value is not None)
-    if "key" in frame:
-        frame["publisherkey"] = frame.pop("key")
+    frame.update((WIRE_NAMES.get(name, name), value) for name, value in options.items() if value is not None)
     if traceparent := frame.pop("traceparent", None):
         frame["attributes"] = {**frame.get("attributes", {}), "traceparent": traceparent}
     if frame.get("durability") != 0:
@@ -75,8 +74,7 @@ class Publisher:
             entry = Entry(text, len(text.encode()), asyncio.Future())
         except (TypeError, ValueError) as error:
             raise HoldfastError(Code.INVALID, str(error)) from error
-        if entry.size > NEVER_FITS_ABOVE:
-            raise HoldfastError(Code.TOO_LARGE, "the message is longer than 1 MiB")
+        check(entry.size <= NEVER_FITS_ABOVE, "the message is longer than 1 MiB", Code.TOO_LARGE)
         entry.result.add_done_callback(lambda _: self._forget(entry))
         self._pending[entry] = self._unsent[entry] = None
         if not self._link:
