@@ -229,8 +229,10 @@ audit_level(struct broker *b)
 /* --- Messages --- */
 
 static void
-put_choice(struct draft *d, struct slice key, uint8_t reasons)
+put_choice(struct draft *d, struct slice key, uint8_t reasons, bool is_by_text)
 {
+    if (is_by_text)
+        json_put_bool(&d->w, "by_text", true);
     if (key.size > 0 && utf8_is_valid(key))
         json_put_text(&d->w, "key", key);
     if (reasons == 0)
@@ -246,6 +248,7 @@ void
 audit_sweep(struct broker *b,
             const struct queue *q,
             const struct record_sweep *sweep,
+            bool is_by_text,
             uint32_t count)
 {
     struct draft d;
@@ -253,7 +256,7 @@ audit_sweep(struct broker *b,
         sweep->places == SWEEP_DEAD ? EVENT_DLQ_PURGE : EVENT_PURGE;
     begin(b, &d, sweep->is_redrive ? EVENT_REDRIVE : purge, q);
     json_put_u64(&d.w, "count", count);
-    put_choice(&d, sweep->key, sweep->reasons);
+    put_choice(&d, sweep->key, sweep->reasons, is_by_text);
     put_unless_zero(&d, "to_ms", sweep->before_ms);
     finish(b, &d);
 }
@@ -277,7 +280,10 @@ take_starter(const struct state *s, struct draft *d, uint64_t started_ms)
 }
 
 void
-audit_run(struct broker *b, const struct queue *q, const struct queue_run *run)
+audit_run(struct broker *b,
+          const struct queue *q,
+          const struct queue_run *run,
+          bool is_by_text)
 {
     bool has_ended = run->state != RUN_RUNNING;
     char id[UUID_TEXT_SIZE + 1] = "";
@@ -298,7 +304,7 @@ audit_run(struct broker *b, const struct queue *q, const struct queue_run *run)
     put_unless_zero(&d, "from_ms", run->from_ms);
     json_put_u64(&d.w, "to_ms", run->before_ms);
     put_unless_zero(&d, "rate", run->rate);
-    put_choice(&d, slice_of(run->key, run->key_size), run->reasons);
+    put_choice(&d, slice_of(run->key, run->key_size), run->reasons, is_by_text);
     if (run->target != 0)
         json_put_string(&d.w, "target", run->target_name);
     if (run->state == RUN_FAILED)

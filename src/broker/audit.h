@@ -27,13 +27,18 @@ void audit_creation(struct broker *b, const struct queue *q);
 /* EVENT_FILTER, EVENT_PAUSE or EVENT_RESUME, once it is applied. */
 void
 audit_subscription(struct broker *b, const struct queue *q, enum event_action action);
-/* A purge or redrive of so many messages. */
+/* A purge or redrive of so many messages. is_by_text: they were chosen by a consumer's
+ * text, which is not for every reader of the log. */
 void audit_sweep(struct broker *b,
                  const struct queue *q,
                  const struct record_sweep *sweep,
+                 bool is_by_text,
                  uint32_t count);
 /* A start or an end. A run that ends by itself ends in the name of who started it. */
-void audit_run(struct broker *b, const struct queue *q, const struct queue_run *run);
+void audit_run(struct broker *b,
+               const struct queue *q,
+               const struct queue_run *run,
+               bool is_by_text);
 /* Archives have made room on the disks: an event for each part with shed_bytes. */
 void audit_shed(struct broker *b);
 /* EVENT_SHED or EVENT_DROP of one topic, once it is applied. */

@@ -211,7 +211,8 @@ bulk_run(struct broker *b,
         bool is_audited = audit_is_on(b) && !bulk->is_expiry;
         decide(b, part, &found, is_audited);
         if (is_audited)
-            audit_sweep(b, part->queue, &found.fields, result.count);
+            audit_sweep(b, part->queue, &found.fields, found.text != NULL,
+                        result.count);
         if (bulk->is_redrive)
             totals->redriven += result.count;
         else

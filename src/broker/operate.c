@@ -380,7 +380,7 @@ broker_redrive(struct broker *b,
     message_release(b->state, m, fields.order, stamp_ms);
     q->totals.redriven++;
     batch_add_message(b, part, RECORD_REDRIVE, &fields);
-    audit_sweep(b, q, &(struct record_sweep){.is_redrive = true}, 1);
+    audit_sweep(b, q, &(struct record_sweep){.is_redrive = true}, false, 1);
     *ret_batch = batch_open_number(b);
     delay_message_waits(b, part, m);
     dispatch(b, part);

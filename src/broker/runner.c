@@ -115,7 +115,6 @@ decide(struct broker *b, struct part *part, const struct queue_run *run)
     batch_begin_now(b, true); /* what dies from here on has no earlier stamp */
     run_set(b->state, part->queue, run);
     batch_add(b, part, &record);
-    audit_run(b, part->queue, run);
 }
 
 static void
@@ -130,6 +129,7 @@ end(struct broker *b, struct runner *runner, enum run_state state, unsigned fail
         run.total = run.moved;
     q->totals.runs_failed += state == RUN_FAILED;
     decide(b, runner->part, &run);
+    audit_run(b, runner->part->queue, &run, false);
     runner_free(b, runner);
 }
 
@@ -428,6 +428,7 @@ broker_start_run(struct broker *b, const struct queue *q, const struct run_spec 
     if (sub != NULL)
         subscription_decide(b, sub, &fields, true);
     decide(b, part_of(q), &run);
+    audit_run(b, q, &run, spec->text != NULL);
     runner_new(b, part_of(q), &run);
     if (spec->most != 0)
         move_some(b, part_of(q)->runners[run.kind], spec);

@@ -89,6 +89,10 @@ for (const kind of ["queue", "subscription"]) {
     else assert.match(all.error, /needs --count/);
 
     await ask(`dlq purge --queue ${name}`);
+    const { events } = await ask("admin events", JSON.stringify({ cmd: "audit", count: 1000 }));
+    const changes = events.filter((e) => e.name === name && /purge|redrive|run\.start/.test(e.action));
+    assert.deepEqual(changes.map((e) => e.details.by_text), [...Array(kind === "queue" ? 3 : 2).fill(true), undefined]);
+    assert.doesNotMatch(JSON.stringify(changes), /smtp/);
     await ask(`msg purge --queue ${name}`);
     await until(async () => !(await problem("dead-letters", name)));
   });
