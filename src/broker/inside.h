@@ -172,8 +172,7 @@ struct broker {
 static inline uint64_t
 broker_kept_bytes(const struct broker *b)
 {
-    return b->state->messages_bytes + b->state->shared_bytes + b->taken_bytes +
-           b->state->dedups * DEDUP_COST_BYTES;
+    return state_kept_bytes(b->state) + b->taken_bytes;
 }
 
 /* Somebody would take a message. */

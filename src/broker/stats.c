@@ -24,15 +24,15 @@ part_live(const struct broker *b,
 {
     const struct queue_counts *counts = &part->queue->counts;
     const uint64_t *logged_in = part->logged_in[QUEUE_DISTRIBUTE];
-    columns[0] = counts->messages;
-    columns[1] = logged_in[ROLE_PUBLISHER];
-    columns[2] = logged_in[ROLE_SUBSCRIBER];
-    columns[3] = counts->saved_sessions;
-    columns[4] = logged_in[ROLE_ADMIN];
-    columns[5] = counts->held;
-    columns[6] = dead_letters_count(b->state, part->queue);
-    columns[7] = part->delayed;
-    columns[8] = counts->durable;
+    columns[STATS_MESSAGES] = counts->messages;
+    columns[STATS_PUBLISHERS] = logged_in[ROLE_PUBLISHER];
+    columns[STATS_SUBSCRIBERS] = logged_in[ROLE_SUBSCRIBER];
+    columns[STATS_SAVED_SESSIONS] = counts->saved_sessions;
+    columns[STATS_ADMINS] = logged_in[ROLE_ADMIN];
+    columns[STATS_HELD] = counts->held;
+    columns[STATS_DEAD] = dead_letters_count(b->state, part->queue);
+    columns[STATS_DELAYED] = part->delayed;
+    columns[STATS_DURABLE] = counts->durable;
 }
 
 static uint64_t

@@ -369,7 +369,7 @@ find_winner(struct race *r, struct bytes *why)
 static void
 race_fini(struct race *r)
 {
-    for (size_t i = 0; i < r->count; i++) {
+    for (size_t i = 0; i < TRIES_MAX; i++) { /* count may have been cut */
         opening_free(r->attempts[i].opening);
         bytes_fini(&r->attempts[i].why);
     }

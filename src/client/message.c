@@ -244,8 +244,7 @@ keep_reason(struct holdfast_message *message, const char *reason)
 {
     struct delivery *d = CONTAINER_OF(message, struct delivery, message);
     size_t size = reason != NULL ? strnlen(reason, LIMIT_REASON_BYTES) : 0;
-    while (size > 0 && !utf8_is_valid(slice_of(reason, size)))
-        size--;
+    size = utf8_head(slice_of(reason, size), size).size;
     for (size_t i = 0; i < size; i++)
         d->reason[i] = (unsigned char)reason[i] < ' ' ? ' ' : reason[i];
     d->reason[size] = '\0';

@@ -32,7 +32,7 @@ function groupNote({ reason, text, retried, retried_ms }) {
 
 function retryDialog(queue, group, total) {
   // Many go back in a run, which can be stopped. But a run cannot choose by the consumer's words.
-  const isRun = total > MOST_AT_ONCE && !group?.filter.includes("text=");
+  const isRun = total > MOST_AT_ONCE && !group;
   const offered = queue.kind === "subscription" && !isRun ? Math.min(total, MOST_AT_ONCE) : total;
   const hasConsumers = queue.consumers + queue.polls + queue.leases.count > 0;
   const retry = (howMany) =>

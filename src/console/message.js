@@ -137,7 +137,8 @@ function attributes(message) {
         ["Also in", elsewhere.length > 0 ? elsewhere : null],
       ]),
     ),
-    own.length > 0 && section("Attributes", message.attributes_cut && h("span.soft", "Only the first"), facts(own)),
+    (own.length > 0 || message.attributes_cut) &&
+      section("Attributes", message.attributes_cut && h("span.soft", "Some are left out"), facts(own)),
   ];
 }
 

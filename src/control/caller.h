@@ -1,4 +1,5 @@
-/* Caller: the rights of whoever gives a command. holdfast-admin(7) and holdfast-topics(7) have the tables.
+/* Caller: the rights of whoever gives a command. holdfast-admin(7) and holdfast-topics(7)
+ * have the tables.
  *
  * A caller is an access key, whichever way the command came. Rights
  * are on names, so they are asked for before a name is looked up: a refusal does not

@@ -1,5 +1,6 @@
-/* Commands: whoever may use the control socket is an administrator of every queue, and a key of those that it has rights on. What
- * one asks over wss is asked here in the same words, and the reply is the same. */
+/* Commands: whoever may use the control socket is an administrator of every queue, and a key of
+ * those that it has rights on. What one asks over wss is asked here in the same words, and the
+ * reply is the same. */
 #include "broker/events.h"
 #include "broker/operate.h"
 #include "broker/rights.h"
@@ -36,7 +37,7 @@ find_queue(struct command *command, const struct command_args *args, size_t size
     if (q == NULL || size <= q->settings[SETTING_MAX_WS_MSG_LEN])
         return q;
     command_fail(command, EXIT_USAGE,
-                 "the request is no UTF-8 text of at most %llu bytes "
+                 "a request has at most %llu bytes "
                  "(max-ws-msg-len of queue %s)",
                  (unsigned long long)q->settings[SETTING_MAX_WS_MSG_LEN], q->name);
     return NULL;

@@ -7,9 +7,6 @@
 #include "queue/trail.h"
 #include "queue/waiting.h"
 
-#define COLUMN_SUBSCRIBERS 2 /* of struct queue_live */
-#define COLUMN_DELAYED     7
-
 static void
 read_runs(struct queue_facts *f, const struct queue *q, uint64_t now_ms)
 {
@@ -41,14 +38,14 @@ facts_read_queue(struct queue_facts *f,
     uint64_t key_mode = q->settings[SETTING_KEY_MODE];
     struct queue_live live;
     broker_queue_live(b, q, &live);
-    f->delayed = live.columns[COLUMN_DELAYED];
+    f->delayed = live.columns[STATS_DELAYED];
     f->waiting = q->waiting.count - f->delayed;
     f->held = q->counts.held;
     f->dead = dead_letters_count(s, q);
     f->dead_elsewhere =
         q->subscription == NULL ? queue_dead_letters(s, q) - f->dead : 0;
     f->oldest_age_ms = facts_age_ms(waiting_next_ms(q, 0), now_ms);
-    f->consumers = live.columns[COLUMN_SUBSCRIBERS];
+    f->consumers = live.columns[STATS_SUBSCRIBERS];
     f->consumers_with_room = live.with_room;
     f->polls = live.polls;
     f->messages_percent = 100 * q->counts.messages / q->settings[SETTING_MAX_MESSAGES];

@@ -98,7 +98,7 @@ take_queue(const struct broker *b,
     memcpy(to->name, q->name, sizeof to->name);
     to->counts = q->counts;
     to->totals = q->totals;
-    to->delayed = live.columns[7];
+    to->delayed = live.columns[STATS_DELAYED];
     to->polls = live.polls;
     uint64_t elsewhere = q->counts.held + q->counts.dead + to->delayed;
     to->waiting = q->counts.messages > elsewhere ? q->counts.messages - elsewhere : 0;
@@ -106,9 +106,9 @@ take_queue(const struct broker *b,
     to->backlog_age_ms = backlog_age_ms(q, now_ms);
     to->max_messages = q->settings[SETTING_MAX_MESSAGES];
     to->max_bytes = q->settings[SETTING_MAX_MESSAGES_MEMORY];
-    to->connections[0][ROLE_PUBLISHER] = live.columns[1];
-    to->connections[0][ROLE_SUBSCRIBER] = live.columns[2];
-    to->connections[0][ROLE_ADMIN] = live.columns[4];
+    to->connections[0][ROLE_PUBLISHER] = live.columns[STATS_PUBLISHERS];
+    to->connections[0][ROLE_SUBSCRIBER] = live.columns[STATS_SUBSCRIBERS];
+    to->connections[0][ROLE_ADMIN] = live.columns[STATS_ADMINS];
     to->connections[1][ROLE_PUBLISHER] = live.copy_publishers;
     to->connections[1][ROLE_SUBSCRIBER] = live.copy_subscribers;
     for (enum run_kind kind = 0; kind < RUN_KINDS; kind++) {

@@ -51,8 +51,7 @@ take_health(struct node *n, uint64_t health[HEALTH_COUNT])
     const struct state *s = replica_state(n->replica);
     const struct rlog *rlog = replica_rlog(n->replica);
     const struct archive_report *archive = &archiving_status(n->replica)->report;
-    uint64_t kept_bytes =
-        s->messages_bytes + s->shared_bytes + s->dedups * DEDUP_COST_BYTES;
+    uint64_t kept_bytes = state_kept_bytes(s);
     int64_t cluster_end_s = cluster_certificate_expires_s(n->cluster);
     struct disk_status disk;
     disk_get_status(n->disk, &disk);

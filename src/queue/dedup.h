@@ -22,6 +22,13 @@ struct dedup {
     uint8_t bytes[];
 };
 
+/* What all queues keep in memory: messages and dedupids. */
+static inline uint64_t
+state_kept_bytes(const struct state *s)
+{
+    return s->messages_bytes + s->shared_bytes + s->dedups * DEDUP_COST_BYTES;
+}
+
 void dedups_init(struct queue *q);
 /* Frees all: the queue goes. */
 void dedups_fini(struct queue *q);

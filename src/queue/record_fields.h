@@ -208,7 +208,19 @@ struct record_run_step {
     struct slice moves; /* of each message its id and its new order */
 };
 
-#define STATS_COLUMNS 9
+enum stats_column {
+    STATS_MESSAGES,
+    STATS_PUBLISHERS,
+    STATS_SUBSCRIBERS,
+    STATS_SAVED_SESSIONS,
+    STATS_ADMINS,
+    STATS_HELD,
+    STATS_DEAD,
+    STATS_DELAYED,
+    STATS_DURABLE,
+    STATS_COLUMNS,
+};
+
 struct record_stats_row {
     uint64_t at_secs;
     uint64_t columns[STATS_COLUMNS];

@@ -150,6 +150,15 @@ test("a key has 32 streams, and gets the place of one that it closes", async () 
   await until(async () => (await greedy.watch()).close().statusCode === 200);
 });
 
+test("all keys together have 128 streams", async () => {
+  const alone = api.at(api.nodeId % 3 + 1);
+  const keys = await Promise.all([1, 2, 3, 4, 5].map((n) => alone.withKey(`crowd-${n}`, "x:inspect")));
+  const streams = [];
+  for (const key of keys) streams.push(...await Promise.all(Array.from({ length: 26 }, () => key.watch())));
+  for (const stream of streams) stream.close();
+  assert.deepEqual(streams.map((s) => s.response.statusCode).sort(), [...Array(128).fill(200), 429, 429]);
+});
+
 test("a backup comes whole, also after others were broken off", async () => {
   for (let i = 0; i < 16; i++) await api.administer("demo", { cmd: "addmsg", body: "x".repeat(50000), durability: 1 });
   const request = ["POST", "/v1/control", { body: '{"argv":["backup","stream"]}' }];

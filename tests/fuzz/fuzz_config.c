@@ -76,6 +76,7 @@ put_config(struct bytes *out, const struct config *c)
     put_text(out, "client-advertise", c->client_advertise);
     put_listen(out, "pull-listen", &c->pull_listen);
     put_listen(out, "pull-tls-listen", &c->pull_tls_listen);
+    put_listen(out, "admin-listen", &c->admin_listen);
     put_text(out, "allow-plain", c->allow_plain ? "yes" : "no");
     put_text(out, "pull-cors-origin", c->pull_cors_origin);
     put_text(out, "cluster-listen", c->cluster_listen);
@@ -141,7 +142,8 @@ static bool
 fits_lines(const struct config *c)
 {
     return fits_line(&c->client_listen) && fits_line(&c->pull_listen) &&
-           fits_line(&c->pull_tls_listen) && strlen(c->control_socket) <= ITEM_BYTES &&
+           fits_line(&c->pull_tls_listen) && fits_line(&c->admin_listen) &&
+           strlen(c->control_socket) <= ITEM_BYTES &&
            strlen(c->client_advertise) <= ITEM_BYTES;
 }
 

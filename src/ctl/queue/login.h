@@ -25,7 +25,6 @@ void login_put_place(const struct options *o, struct bytes *out);
 enum ctl_exit login_connect(const struct options *o,
                             const char *role,
                             const char *extra,
-
                             struct wsclient **ret_client) MUST_USE;
 /* The same up to the login, which is found but not sent. Of t only the role is set
  * before; login_target_fini() is due in any case. */

@@ -103,7 +103,8 @@ exchange_of(struct http_conn *c, const struct http_request *request, struct http
     return x;
 }
 
-/* The response goes out, or a piece of it while an inquiry rests; the notes go back to the connection. */
+/* The response goes out, or a piece of it while an inquiry rests; the notes go back to
+ * the connection. */
 static void
 finish(struct http_conn *c, struct http_exchange *x, struct http_io *io)
 {
