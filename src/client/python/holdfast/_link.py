@@ -162,6 +162,7 @@ class Connection:
             while True:
                 if text := await self._outgoing.get():
                     await ws.send(text)
+                    await asyncio.sleep(0)  # else a burst goes on into a lost socket, and asyncio warns of each write
                 else:
                     (await ws.ping()).add_done_callback(self._pong)
 
