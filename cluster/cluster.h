@@ -40,6 +40,7 @@ struct cluster;
 #define CLUSTER_FEATURE_AGREEMENT      8u  /* it takes what others say they applied */
 #define CLUSTER_FEATURE_ARCHIVE        16u /* it takes frames about archives */
 #define CLUSTER_FEATURE_KEYS           32u /* it takes commands that access keys give */
+#define CLUSTER_FEATURE_MERGE          64u /* it gives segments that are not whole */
 /* The highest level of records that it reads; a node that says none reads 1. */
 #define CLUSTER_FEATURE_LEVEL(level)   ((uint64_t)(level) << 8)
 /* What its data were restored from: two nodes that say something else do not talk. 0:

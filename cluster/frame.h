@@ -20,7 +20,8 @@
  *   8      8    feature bits: 0: it has nothing yet (it was made to join);
  *               1: it has only what data init made; 2: it takes known logins;
  *               3: it takes what others say they have applied (agreement);
- *               4: it takes frames about archives;
+ *               4: it takes frames about archives; 5: commands of access keys;
+ *               6: it gives segments of archives that are not whole;
  *               8 to 15: the highest level of records that it reads, 0 = 1;
  *               32 to 63: what its data were restored from, 0 = they were not
  *   16     16   cluster id

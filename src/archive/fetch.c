@@ -3,16 +3,19 @@
  * A node asks for one piece at a time, so a frame of Raft waits behind one piece at most.
  * The question names size and checksum, and the peer compares its file with them before
  * it gives the first piece: a damaged copy never overwrites another. Pieces go straight
- * into the file, whose end the log may be writing meanwhile. */
+ * into the file, whose end the log may be writing meanwhile.
+ *
+ * If nobody gives it whole, all are asked again for their copies as they are (merge.c). */
 #include "archive/inside.h"
 
 #define ANSWER_MS     1000
-#define ASKS          3     /* without an answer; then the next peer */
-#define SILENT_MS     60000 /* for so long the silent one is then asked last */
-#define PIECE_MS      3     /* between two pieces that nobody waits for */
-#define ROUND_MS      1000  /* between two rounds through what is missing */
-#define LOST_ROUND_MS 10000 /* when all of that is lost */
-#define LOST_MS       2000  /* a peer may lack it because one of the two lags */
+#define ASKS          3       /* without an answer; then the next peer */
+#define SILENT_MS     60000   /* for so long the silent one is then asked last */
+#define PIECE_MS      3       /* between two pieces that nobody waits for */
+#define ROUND_MS      1000    /* between two rounds through what is missing */
+#define LOST_ROUND_MS 10000   /* when all of that is lost */
+#define LOST_MS       2000    /* a peer may lack it because one of the two lags */
+#define MERGE_MOST_MS 3600000 /* the pause between two merges doubles up to this */
 
 _Static_assert(ARCHIVE_PIECE_BYTES <= KEEPER_BUFFER_BYTES, "a piece is read at once");
 
@@ -40,6 +43,21 @@ can_give(struct keeper *k, const struct archive_frame *want)
     return false;
 }
 
+/* Into the keeper's buffer. */
+static bool
+read_piece(struct keeper *k, const struct archive_frame *want, uint32_t size)
+{
+    if (want->type == ARCHIVE_FRAME_WANT)
+        return can_give(k, want) &&
+               k->files.read(k->files.ctx, want->segment.name, want->offset, size,
+                             k->buffer) == ST_OK;
+    const struct kept_segment *s = segment_find(k, want->segment.name);
+    if (s == NULL || s->file_bytes == 0)
+        return false;
+    merge_read(k, s, want->offset, size, k->buffer);
+    return true;
+}
+
 static void
 answer(struct keeper *k, uint64_t peer, const struct archive_frame *want)
 {
@@ -48,8 +66,7 @@ answer(struct keeper *k, uint64_t peer, const struct archive_frame *want)
     if (size > ARCHIVE_PIECE_BYTES)
         size = ARCHIVE_PIECE_BYTES;
     reply.type = ARCHIVE_FRAME_NONE;
-    if (can_give(k, want) && k->files.read(k->files.ctx, want->segment.name,
-                                           want->offset, size, k->buffer) == ST_OK) {
+    if (read_piece(k, want, size)) {
         reply.type = ARCHIVE_FRAME_PIECE;
         reply.piece = slice_of(k->buffer, size);
     }
@@ -59,6 +76,15 @@ answer(struct keeper *k, uint64_t peer, const struct archive_frame *want)
 /* --- fetching --- */
 
 void
+fetch_stop(struct keeper *k, const struct kept_segment *s)
+{
+    if (k->fetch.segment != s)
+        return;
+    k->fetch.segment = NULL;
+    bytes_fini(&k->fetch.copy);
+}
+
+void
 fetch_later(struct keeper *k, struct kept_segment *s)
 {
     if (s->state != SEGMENT_LOST)
@@ -66,8 +92,7 @@ fetch_later(struct keeper *k, struct kept_segment *s)
     list_remove(&s->in_work);
     list_push_back(&k->tried, &s->in_work);
     k->tried_ms = k->now_ms;
-    if (k->fetch.segment == s)
-        k->fetch.segment = NULL;
+    fetch_stop(k, s);
 }
 
 /* No peer is left to ask. What is owed is not lost: the log has it. */
@@ -88,6 +113,24 @@ give_up(struct keeper *k)
     fetch_later(k, s);
 }
 
+/* It moves whole files, so it is tried ever more seldom; but always before a segment is lost. */
+static bool
+begin_merging(struct keeper *k)
+{
+    struct fetch *f = &k->fetch;
+    struct kept_segment *s = f->segment;
+    bool is_last_chance = !f->may_exist && !s->is_owed && s->state != SEGMENT_LOST;
+    if (f->is_merging ||
+        (k->now_ms < s->merged_ms + s->merge_pause_ms && !is_last_chance))
+        return false;
+    s->merged_ms = k->now_ms;
+    if (s->merge_pause_ms < MERGE_MOST_MS / 2)
+        s->merge_pause_ms = 2 * s->merge_pause_ms + ROUND_MS;
+    f->is_merging = true;
+    f->peers_left = f->view.peer_count;
+    return true;
+}
+
 static void
 next_peer(struct keeper *k, bool may_exist)
 {
@@ -95,8 +138,21 @@ next_peer(struct keeper *k, bool may_exist)
     f->may_exist = f->may_exist || may_exist;
     f->offset = f->asks = 0;
     f->ask_at_ms = k->now_ms;
-    if (--f->view.peer_count == 0)
+    bytes_clear(&f->copy);
+    if (--f->peers_left == 0 && !begin_merging(k))
         give_up(k);
+}
+
+static enum status
+store_piece(struct keeper *k, struct slice piece)
+{
+    struct fetch *f = &k->fetch;
+    if (!f->is_merging)
+        return write_bytes(k, f->segment, f->offset, piece,
+                           &k->status.fetched_bytes_total);
+    bytes_put_slice(&f->copy, piece);
+    return f->copy.size < f->listed.size_bytes ? ST_OK
+                                               : merge_copy(k, f->segment, &f->copy);
 }
 
 static void
@@ -106,7 +162,7 @@ take_piece(struct keeper *k, struct slice piece)
     struct kept_segment *s = f->segment;
     uint32_t end = f->offset + (uint32_t)piece.size;
     segment_doubt(k, s, end); /* K1: a peer's bytes count when all are checked */
-    if (write_bytes(k, s, f->offset, piece, &k->status.fetched_bytes_total) != ST_OK) {
+    if (store_piece(k, piece) != ST_OK) {
         fetch_later(k, s);
         return;
     }
@@ -118,13 +174,13 @@ take_piece(struct keeper *k, struct slice piece)
     if (check_segment(k, s, &f->listed))
         segment_event(k, s, "archive.fetched", "it is whole");
     else
-        next_peer(k, true);
+        next_peer(k, !f->is_merging);
 }
 
 static bool
 is_awaited(const struct fetch *f, uint64_t peer, const struct archive_frame *frame)
 {
-    return f->segment != NULL && peer == f->view.peers[f->view.peer_count - 1] &&
+    return f->segment != NULL && peer == f->view.peers[f->peers_left - 1] &&
            segment_name_compare(frame->segment.name, f->listed.name) == 0 &&
            frame->segment.size_bytes == f->listed.size_bytes &&
            frame->segment.crc == f->listed.crc && frame->offset == f->offset;
@@ -136,7 +192,7 @@ fetch_receive(struct keeper *k, uint64_t peer, struct slice body)
     struct archive_frame frame;
     if (archive_frame_decode(body, &frame) != ST_OK)
         return;
-    if (frame.type == ARCHIVE_FRAME_WANT)
+    if (frame.type == ARCHIVE_FRAME_WANT || frame.type == ARCHIVE_FRAME_WANT_ANY)
         answer(k, peer, &frame);
     else if (frame.type == ARCHIVE_FRAME_PIECE && is_awaited(&k->fetch, peer, &frame))
         take_piece(k, frame.piece);
@@ -168,6 +224,7 @@ begin(struct keeper *k, struct kept_segment *s)
     k->fetch = (struct fetch){.segment = s,
                               .listed = s->listed,
                               .view = k->view,
+                              .peers_left = k->view.peer_count,
                               .may_exist = !k->view.has_all_peers};
     if (k->now_ms < k->silent_until_ms)
         ask_last(&k->fetch.view, k->silent_peer);
@@ -182,14 +239,16 @@ ask(struct keeper *k)
     if (k->now_ms < f->ask_at_ms)
         return f->ask_at_ms;
     if (f->asks++ == ASKS) {
-        k->silent_peer = f->view.peers[f->view.peer_count - 1];
+        k->silent_peer = f->view.peers[f->peers_left - 1];
         k->silent_until_ms = k->now_ms + SILENT_MS;
         next_peer(k, true);
         return k->now_ms;
     }
-    const struct archive_frame want = {
-        .type = ARCHIVE_FRAME_WANT, .segment = f->listed, .offset = f->offset};
-    send_frame(k, f->view.peers[f->view.peer_count - 1], &want);
+    const struct archive_frame want = {.type = f->is_merging ? ARCHIVE_FRAME_WANT_ANY
+                                                             : ARCHIVE_FRAME_WANT,
+                                       .segment = f->listed,
+                                       .offset = f->offset};
+    send_frame(k, f->view.peers[f->peers_left - 1], &want);
     f->ask_at_ms = k->now_ms + ANSWER_MS;
     return f->ask_at_ms;
 }

@@ -9,6 +9,7 @@ src_archive_libarchive_a_SOURCES = \
 	src/archive/job.c src/archive/job.h \
 	src/archive/keeper.c src/archive/keeper.h \
 	src/archive/listing.c src/archive/listing.h \
+	src/archive/merge.c \
 	src/archive/room.c \
 	src/archive/segments.c \
 	src/archive/write.c

@@ -55,7 +55,7 @@ archive_frame_decode(struct slice body, struct archive_frame *ret_frame)
 {
     struct reader r = reader_of(body);
     uint8_t type = read_u8(&r);
-    if (type < ARCHIVE_FRAME_REPORT || type > ARCHIVE_FRAME_NONE)
+    if (type < ARCHIVE_FRAME_REPORT || type > ARCHIVE_FRAME_WANT_ANY)
         return ST_INVALID;
     struct archive_frame frame = {.type = (enum archive_frame_type)type};
     if (type == ARCHIVE_FRAME_REPORT)

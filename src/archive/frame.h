@@ -13,6 +13,7 @@ enum archive_frame_type {
     ARCHIVE_FRAME_WANT = 2,  /* a piece of the segment of that size and checksum */
     ARCHIVE_FRAME_PIECE = 3, /* the answers to it */
     ARCHIVE_FRAME_NONE = 4,
+    ARCHIVE_FRAME_WANT_ANY = 5, /* as WANT, of a copy that need not be whole */
 };
 
 struct archive_frame {

@@ -28,6 +28,8 @@ struct kept_segment {
     uint64_t file_bytes;
     uint64_t wanted_until_ms; /* the broker has asked for it lately */
     uint64_t refused_ms;      /* since when all peers say that they lack it; or 0 */
+    uint64_t merged_ms; /* when the peers' copies were last asked for as they are */
+    uint64_t merge_pause_ms; /* until the next time */
     uint32_t end;       /* of what listings and entries say; 0: only a file was found */
     uint32_t sure_from; /* the bytes from here to the end may be read (K1) */
     enum segment_state state;
@@ -38,11 +40,14 @@ struct kept_segment {
 struct fetch {
     struct kept_segment *segment; /* or NULL */
     struct listed_segment listed; /* as it was when the fetch began */
-    struct archive_view view;     /* the same; the last peer in it is being asked */
+    struct archive_view view;     /* the same */
+    uint32_t peers_left;          /* the last of so many in it is being asked */
     uint32_t offset;
     uint32_t asks; /* for this piece, without an answer */
     uint64_t ask_at_ms;
-    bool may_exist; /* some member has not said that it lacks it */
+    bool may_exist;  /* some member has not said that it lacks it */
+    bool is_merging; /* nobody gave it whole: all are asked again, for what they have */
+    struct bytes copy; /* then: the peer's, so far */
 };
 
 struct keeper {
@@ -133,7 +138,20 @@ uint64_t check_step(struct keeper *k);
 /* fetch.c */
 void fetch_receive(struct keeper *k, uint64_t peer, struct slice body);
 void fetch_later(struct keeper *k, struct kept_segment *s); /* in the next round */
+void fetch_stop(struct keeper *k,
+                const struct kept_segment *s); /* if it is being fetched */
 uint64_t fetch_step(struct keeper *k);
+
+/* merge.c */
+/* The file as it is, with zeros for what it lacks or cannot be read. */
+void merge_read(struct keeper *k,
+                const struct kept_segment *s,
+                uint32_t offset,
+                uint32_t size_bytes,
+                uint8_t *out);
+/* Writes the whole messages of a peer's copy that the file lacks. Changes the copy. */
+enum status
+merge_copy(struct keeper *k, struct kept_segment *s, struct bytes *copy) MUST_USE;
 
 /* room.c */
 void room_look(struct keeper *k);

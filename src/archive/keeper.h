@@ -7,8 +7,8 @@
  *
  *              there is a doubt            the checksum is wrong
  *      WHOLE -------------------> SUSPECT -----------------------> MISSING
- *        ^                           |                              |   | every peer
- *        +----- it is right ---------+                              |   v lacks it too
+ *        ^                           |                              |   | all copies
+ *        +----- it is right ---------+                              |   v lack a part
  *        +----- it is fetched, or an operator has put it back ------+- LOST
  *
  * A file that is too short, or was removed for room, is MISSING at once. A segment is

@@ -80,10 +80,9 @@ segment_enter(struct keeper *k, struct kept_segment *s, enum segment_state state
                         &s->in_work);
         return;
     }
-    s->refused_ms = 0;
+    s->refused_ms = s->merge_pause_ms = 0;
     write_set_owed(k, s, false);
-    if (k->fetch.segment == s)
-        k->fetch.segment = NULL;
+    fetch_stop(k, s);
 }
 
 void

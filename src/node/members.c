@@ -32,7 +32,7 @@ uint64_t
 node_features(const struct node *n)
 {
     return CLUSTER_FEATURE_LOGINS | CLUSTER_FEATURE_AGREEMENT |
-           CLUSTER_FEATURE_ARCHIVE | CLUSTER_FEATURE_KEYS |
+           CLUSTER_FEATURE_ARCHIVE | CLUSTER_FEATURE_KEYS | CLUSTER_FEATURE_MERGE |
            CLUSTER_FEATURE_LEVEL(HF_LEVEL_NOW) | CLUSTER_FEATURE_ORIGIN(n->origin) |
            (node_is_joining(n) ? CLUSTER_FEATURE_BLANK : 0) |
            (rlog_is_new(replica_rlog(n->replica)) ? CLUSTER_FEATURE_NEW : 0);

@@ -44,15 +44,23 @@ bell_cb(uv_async_t *bell)
     disk_deliver(n->disk, replica_rlog(n->replica), node_now_ms());
 }
 
+/* What a peer must have said that it knows, or it would hang up at this frame; or 0. */
+static uint64_t
+feature_of(const struct rlog_frame *frame)
+{
+    if (frame->kind != ARCHIVE_FRAME)
+        return frame->kind == AGREEMENT_FRAME ? CLUSTER_FEATURE_AGREEMENT : 0;
+    return frame->head.data[0] == ARCHIVE_FRAME_WANT_ANY ? CLUSTER_FEATURE_MERGE
+                                                         : CLUSTER_FEATURE_ARCHIVE;
+}
+
 static void
 send_cb(void *ctx, uint64_t peer, const struct rlog_frame *frame)
 {
     struct node *n = ctx;
     if (n->cluster == NULL)
         return;
-    uint64_t feature = frame->kind == AGREEMENT_FRAME ? CLUSTER_FEATURE_AGREEMENT
-                       : frame->kind == ARCHIVE_FRAME ? CLUSTER_FEATURE_ARCHIVE
-                                                      : 0;
+    uint64_t feature = feature_of(frame);
     if (feature == 0 || node_peer_takes(n, peer, feature))
         cluster_send(n->cluster, peer, frame);
 }

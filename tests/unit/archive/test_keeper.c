@@ -4,6 +4,8 @@
 #include "tests/unit/archive/keepers.h"
 #include "tests/unit/archive/suites.h"
 
+#include <string.h>
+
 #define BODY_BYTES 100000
 #define OPEN       3
 #define DAY_MS     86400000
@@ -286,6 +288,49 @@ START_TEST(a_segment_is_lost_when_all_members_lack_it_until_it_is_put_back)
 }
 END_TEST
 
+/* Each has one of the three messages. */
+START_TEST(copies_with_different_gaps_make_a_whole_one)
+{
+    memset(file(a, 1)->data, 0, 3 * BODY_BYTES / 2);
+    file(b, 1)->data[7] ^= 1;
+    file(b, 1)->data[5 * BODY_BYTES / 2] ^= 1;
+    file(c, 1)->size = 3 * BODY_BYTES / 2;
+    t.now_ms += DAY_MS;
+    keepers_run(&t, 3000);
+    for (struct kept *n = a; n <= c; n++)
+        assert_whole(n);
+}
+END_TEST
+
+START_TEST(two_copies_are_merged_while_the_third_node_is_away)
+{
+    kept_stop(c);
+    file(a, 1)->data[7] ^= 1;
+    file(b, 1)->data[3 * BODY_BYTES / 2] ^= 1;
+    t.now_ms += DAY_MS;
+    keepers_run(&t, 3000);
+    assert_whole(a);
+    assert_whole(b);
+}
+END_TEST
+
+START_TEST(a_new_node_gets_what_is_left_of_a_lost_segment_once)
+{
+    const size_t last = segment(1).size_bytes - BODY_BYTES;
+    file(b, 1)->data[7] ^= 1;
+    file(c, 1)->data[7] ^= 1;
+    start_blank(a);
+    keepers_run(&t, 5000);
+    ck_assert_uint_eq(a->status.report.lost, 1);
+    ck_assert_uint_eq(file(a, 1)->size, segment(1).size_bytes);
+    ck_assert(memcmp(file(a, 1)->data + last, file(b, 1)->data + last, BODY_BYTES) ==
+              0);
+    uint64_t writes = a->files.writes;
+    keepers_run(&t, 30000);
+    ck_assert_uint_eq(a->files.writes, writes);
+}
+END_TEST
+
 START_TEST(a_disk_that_fills_loses_its_oldest_files_until_it_has_room)
 {
     a->files.total_bytes = 12000000; /* a margin of four million, and three at least */
@@ -387,6 +432,9 @@ keeper_suite(void)
     tcase_add_test(tc, a_new_node_gets_the_open_segment_while_it_grows);
     tcase_add_test(tc, an_open_file_that_somebody_has_removed_comes_back);
     tcase_add_test(tc, what_the_broker_asks_for_is_fetched_first);
+    tcase_add_test(tc, copies_with_different_gaps_make_a_whole_one);
+    tcase_add_test(tc, two_copies_are_merged_while_the_third_node_is_away);
+    tcase_add_test(tc, a_new_node_gets_what_is_left_of_a_lost_segment_once);
     tcase_add_test(tc, a_peer_that_is_silent_or_lies_is_passed_over);
     tcase_add_test(tc, a_segment_is_lost_when_all_members_lack_it_until_it_is_put_back);
     tcase_add_test(tc, a_disk_that_fills_loses_its_oldest_files_until_it_has_room);

@@ -1,0 +1,83 @@
+/* Keeper: making one segment of copies of which none is whole, as when each node was away for
+ * another part of it. A message says where it belongs and has checksums of its own, so it can be
+ * found behind a gap. Whether the result is right, the catalogue says. */
+#include "archive/inside.h"
+#include "base/mem.h"
+#include "queue/topic.h"
+
+#include <string.h>
+
+void
+merge_read(struct keeper *k,
+           const struct kept_segment *s,
+           uint32_t offset,
+           uint32_t size_bytes,
+           uint8_t *out)
+{
+    uint64_t end = (uint64_t)offset + size_bytes;
+    if (end > s->file_bytes)
+        end = s->file_bytes;
+    memset(out, 0, size_bytes);
+    for (uint32_t at = offset, size; at < end; at += size, out += size) {
+        size =
+            (uint32_t)(end - at < ARCHIVE_PIECE_BYTES ? end - at : ARCHIVE_PIECE_BYTES);
+        if (k->files.read(k->files.ctx, s->listed.name, at, size, out) != ST_OK)
+            memset(out, 0, size);
+    }
+}
+
+/* Of the whole messages that follow each other in a copy from this offset on. */
+static uint32_t
+count_good_bytes(const struct kept_segment *s, struct slice copy, uint32_t offset)
+{
+    struct record_publish publish;
+    struct slice rest = slice_of(copy.data + offset, copy.size - offset);
+    uint32_t end = offset;
+    while (topic_read_message(&rest, &publish) == ST_OK &&
+           publish.place.segment == s->listed.name.position &&
+           publish.place.offset == end && record_publish_is_whole(&publish))
+        end = (uint32_t)(copy.size - rest.size);
+    return end - offset;
+}
+
+/* Moves *offset on to the next whole message. Gives count_good_bytes(); 0: there is none. */
+static uint32_t
+find_good(const struct kept_segment *s, struct slice copy, uint32_t *offset)
+{
+    const uint8_t *at;
+    while ((at = memchr(copy.data + *offset, RECORD_PUBLISH, copy.size - *offset)) !=
+           NULL) {
+        *offset = (uint32_t)(at - copy.data);
+        uint32_t size = count_good_bytes(s, copy, *offset);
+        if (size > 0)
+            return size;
+        ++*offset;
+    }
+    return 0;
+}
+
+/* Where both have a message, that of the file stays: the peer's may be of an entry that the
+ * cluster has lost, and then this is the only good one. */
+static void
+prefer_own(struct keeper *k, const struct kept_segment *s, struct bytes *copy)
+{
+    uint8_t *data = mem_alloc(copy->size);
+    const struct slice own = slice_of(data, copy->size);
+    merge_read(k, s, 0, (uint32_t)own.size, data);
+    for (uint32_t at = 0, size; (size = find_good(s, own, &at)) > 0; at += size)
+        memcpy(copy->data + at, own.data + at, size);
+    mem_free(data);
+}
+
+enum status
+merge_copy(struct keeper *k, struct kept_segment *s, struct bytes *copy)
+{
+    const struct slice both = slice_of(copy->data, copy->size);
+    enum status st = ST_OK;
+    prefer_own(k, s, copy);
+    for (uint32_t at = 0, size; st == ST_OK && (size = find_good(s, both, &at)) > 0;
+         at += size)
+        st = write_bytes(k, s, at, slice_of(both.data + at, size),
+                         &k->status.fetched_bytes_total);
+    return st;
+}
