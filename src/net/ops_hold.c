@@ -6,12 +6,17 @@
  * let go of (their callbacks are gone) and shuts down what has lasted too long, which
  * the server then sees as the end of the connection. When all places are taken the
  * oldest ones are ended, half of all, and after a moment accepting goes on: whoever
- * asks while others only hold connections open waits for a few milliseconds. */
+ * asks while others only hold connections open waits for a few milliseconds.
+ *
+ * Nor does the server bound what it reads without parsing it: while it writes an
+ * answer, in the line with the size of a chunk, and after it has let go of what is
+ * still held here. So the input of each connection is watched too. */
 #include "net/ops_hold.h"
 
 #include "base/now.h"
 
 #include <assert.h>
+#include <event2/buffer.h>
 #include <event2/bufferevent.h>
 #include <event2/event.h>
 #include <netinet/in.h>
@@ -21,6 +26,8 @@
 #define ENDED_AT_ONCE     (LIMIT_OPS_CONNECTIONS / 2)
 #define PAUSE_US          2000
 #define SEND_BUFFER_BYTES (128 << 10)
+/* Enough reads beyond the largest request for its refusal to be written before. */
+#define INPUT_BYTES       (8 * (size_t)(LIMIT_OPS_HEAD_BYTES + LIMIT_OPS_BODY_BYTES))
 
 static bool
 is_let_go(struct bufferevent *bev)
@@ -43,6 +50,21 @@ shut_down(struct ops_held *held)
     (void)shutdown(fd, SHUT_RDWR);
 }
 
+/* Not a watermark: a server that does not read would never see the connection end. */
+static void
+on_input(struct evbuffer *input, const struct evbuffer_cb_info *info, void *ctx)
+{
+    struct ops_held *held = ctx;
+    (void)info;
+    if (evbuffer_get_length(input) <= INPUT_BYTES)
+        return;
+    if (is_let_go(held->bev))
+        (void)bufferevent_disable(held->bev, EV_READ); /* its answer is on the way */
+    else
+        shut_down(held);
+    (void)evbuffer_drain(input, evbuffer_get_length(input));
+}
+
 static void
 sweep(struct ops_hold *h, uint64_t now_ms)
 {
@@ -51,6 +73,7 @@ sweep(struct ops_hold *h, uint64_t now_ms)
         if (held->bev == NULL)
             continue;
         if (is_let_go(held->bev)) {
+            (void)evbuffer_remove_cb(bufferevent_get_input(held->bev), on_input, held);
             bufferevent_decref(held->bev); /* closes the socket */
             held->bev = NULL;
             h->count--;
@@ -106,6 +129,8 @@ hold(struct ops_hold *h, struct bufferevent *bev, uint64_t now_ms)
     bufferevent_incref(bev);
     h->held[i] = (struct ops_held){.bev = bev, .since_ms = now_ms};
     h->count++;
+    /* Without memory for that, only its lifetime bounds it. */
+    (void)evbuffer_add_cb(bufferevent_get_input(bev), on_input, &h->held[i]);
 }
 
 /* The server calls it for each connection, after accept(). */

@@ -180,11 +180,12 @@ const residentKb = (pid) => Number(/RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/$
 test("a GiB to the ops port is refused and costs nothing", async () => {
   const before = residentKb(follower.pid);
   for (const head of ["POST /metrics HTTP/1.1\r\nContent-Length: 1073741824\r\n\r\n", "POST /metrics HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n40000000\r\n",
-    "GET /metrics HTTP/1.1\r\nX: ", "GET /"]) {
+    "POST /metrics HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n", "GET /metrics HTTP/1.1\r\n\r\n", "GET /metrics HTTP/1.1\r\nX: ", "GET /"]) {
     await new Promise((done) => {
       let left = 1 << 30;
       const part = Buffer.alloc(1 << 20, 0x78);
-      const s = net.connect(Number(new URL(follower.http).port), "127.0.0.1");
+      // It goes on when the node has said its last word, as one would that means harm.
+      const s = net.connect({ port: Number(new URL(follower.http).port), host: "127.0.0.1", allowHalfOpen: true });
       const push = () => {
         while (left > 0 && !s.destroyed) {
           left -= part.length;
