@@ -51,9 +51,9 @@ marked_secret_of(const char *name, const char *password)
 static struct login_secret
 secret_of(const char *name, const char *password, uint32_t cost)
 {
-    struct login_secret made = marked_secret_of(name, password);
-    made.n = cost != 0 ? cost : 32768;
-    made.r = 8;
+    struct login_secret made = {.n = cost != 0 ? cost : 32768, .r = 8, .p = 1};
+    made.username_size = (uint8_t)strlen(name);
+    memcpy(made.username, name, made.username_size);
     ck_assert_int_eq(auth_derive(&made, slice_from_text(password), made.hash), ST_OK);
     return made;
 }
@@ -358,12 +358,16 @@ END_TEST
 
 START_TEST(too_many_that_wait_cost_the_address_they_come_from)
 {
+    /* Several: an attempt is compared with all of its address that wait. */
+    enum { NOISY = 32 };
     struct auth_result got = {0};
+    for (uint16_t i = 0; i < NOISY; i++) {
+        guess((uint16_t)(10 + i), 0);
+        expect(0, AUTH_BAD);
+    }
     s = secret_of("ann", "right", 0);
-    guess(1, 0);
-    expect(0, AUTH_BAD);
     for (uint64_t i = 100; i < 110 + AUTH_WAITING_MOST; i++)
-        guess(1, i);
+        guess((uint16_t)(10 + i % NOISY), i);
     ck_assert_int_eq(check_from(2, 1, "ann", "right"), AUTH_WAIT);
     unsigned busy = 0;
     while ((got = result()).conn != 1)
