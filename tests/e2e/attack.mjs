@@ -15,11 +15,15 @@ function guess(n) {
     socket.on("open", () => socket.send(JSON.stringify({ username: usernames[n % usernames.length], password: `guess ${n}`, role: "publisher", queuetype: "distribute" })));
     socket.on("message", (data) => { code = JSON.parse(String(data)).code; });
     socket.on("error", () => {});
-    socket.on("close", () => { counts[code] = (counts[code] ?? 0) + 1; done(); });
+    socket.on("close", () => {
+      // Only now: on a busy machine the first handshakes take longer than the test looks.
+      if (Object.keys(counts).length === 0) console.log("guessing");
+      counts[code] = (counts[code] ?? 0) + 1;
+      done();
+    });
   });
 }
 
 let next = 0;
 for (let i = 0; i < connections; i++) (async () => { for (;;) await guess(next++); })();
-console.log("guessing");
 process.stdin.on("end", () => { console.log(JSON.stringify(counts)); process.exit(); }).resume();
