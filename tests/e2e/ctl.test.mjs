@@ -16,6 +16,7 @@ const canScript = hasProgram("script", "--version");
 const EXIT = { done: 0, failed: 1, usage: 2, noLeader: 3, notFound: 4, exists: 5, unreachable: 6, refused: 7, denied: 8, timeout: 9 };
 
 let cluster, home, socket, logins;
+const documents = []; // for the last test: a start of jq costs as much as ten of holdfastctl
 
 /** Without what the caller's environment says of queues. */
 function environment(more = {}) {
@@ -44,10 +45,7 @@ function document(r, what) {
   let value;
   assert.doesNotThrow(() => { value = JSON.parse(r.stdout); }, `${what}: no one document: '${r.stdout}' (${r.stderr})`);
   assert.equal(typeof value, "object", what);
-  if (hasJq) {
-    const jq = spawnSync("jq", ["-s", "-e", "length == 1"], { input: r.stdout, encoding: "utf8" });
-    assert.equal(jq.status, 0, `${what}: jq does not read one document`);
-  }
+  documents.push(r.stdout);
   if (r.status !== 0 && value.good === undefined) {
     assert.equal(typeof value.error, "string", `${what}: no error in ${r.stdout}`);
     assert.notEqual(value.error, "", what);
@@ -768,4 +766,9 @@ test("the path of a run that writes stays as it was when the disk says no", () =
   assert.notEqual(r.status, 0);
   document(r, "context set");
   assert.ok(existsSync(join(blocked, "holdfast")));
+});
+
+test("jq reads each of the documents above as one", { skip: !hasJq }, () => {
+  const jq = spawnSync("jq", ["-s", "length"], { input: documents.join("\n"), encoding: "utf8" });
+  assert.equal(jq.stdout, `${documents.length}\n`, jq.stderr);
 });

@@ -4,6 +4,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import net from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { createSecureContext } from "node:tls";
 import { fileURLToPath } from "node:url";
 import WebSocket from "ws";
 
@@ -156,12 +157,21 @@ export class Cluster {
   }
 }
 
+const contexts = new WeakMap(); // by CA: to make one takes a millisecond, and some tests connect thousands of times
+
+/** What a client trusts. A context would overrule options of TLS: with any options there is none. */
+function trusting(ca, options) {
+  if (!Buffer.isBuffer(ca) || Object.keys(options).length > 0) return { ca };
+  if (!contexts.has(ca)) contexts.set(ca, createSecureContext({ ca }));
+  return { secureContext: contexts.get(ca) };
+}
+
 export class Client {
   static async open(url, ca, options = {}) {
     const c = new Client();
     c.frames = [];
     c.waiting = [];
-    c.socket = new WebSocket(url, { ca, handshakeTimeout: REPLY_MS, ...options });
+    c.socket = new WebSocket(url, { ...trusting(ca, options), handshakeTimeout: REPLY_MS, ...options });
     c.closed = new Promise((done) => c.socket.on("close", (code) => { c.closeCode = code; c.wake(); done(code); }));
     c.socket.on("message", (data) => { c.frames.push(JSON.parse(String(data))); c.wake(); });
     await new Promise((done, fail) => {
