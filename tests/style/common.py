@@ -6,11 +6,13 @@ exception that nothing needs any more is an error: limits tighten, never loosen.
 For shell scripts: `common.py [FOLDER...]` prints the files, each ended by a zero byte.
 """
 import os
+import re
 import subprocess
 import sys
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 os.chdir(ROOT)
+NOT_CODE = re.compile(r"""//[^\n]*|/\*.*?(?:\*/|\Z)|"(?:[^"\\\n]|\\.)*["\n]|'(?:[^'\\\n]|\\.)*['\n]""", re.S)
 
 
 def files(*folders, ends=()):
@@ -33,28 +35,13 @@ def read(name):
 
 def code_only(text):
     """C source with comments and the insides of strings blanked out; line numbers stay."""
-    out, i, n = [], 0, len(text)
-    while i < n:
-        two = text[i:i + 2]
-        if two == "//":
-            end = text.find("\n", i)
-            i = n if end < 0 else end
-        elif two == "/*":
-            end = text.find("*/", i + 2)
-            end = n if end < 0 else end + 2
-            out.append("\n" * text.count("\n", i, end) or " ")
-            i = end
-        elif text[i] in "\"'":
-            quote, start = text[i], i
-            i += 1
-            while i < n and text[i] != quote and text[i] != "\n":
-                i += 2 if text[i] == "\\" else 1
-            i += 1
-            out.append(quote * 2 if i - start > 1 else quote)
-        else:
-            out.append(text[i])
-            i += 1
-    return "".join(out)
+    def blank(match):
+        found = match[0]
+        if found.startswith("//"):
+            return ""
+        return "\n" * found.count("\n") or " " if found.startswith("/*") else found[0] * 2
+
+    return NOT_CODE.sub(blank, text)
 
 
 class Check:
