@@ -100,8 +100,8 @@ EXTRA_DIST += src/client/go src/client/js src/client/python
 # Only reads every file, for the warnings of another compiler than the one that builds: `make warnings CC=clang`.
 .PHONY: warnings
 warnings:
-	@find $(srcdir)/src $(srcdir)/raft $(srcdir)/cluster $(srcdir)/tests -name node_modules -prune -o -name '*.c' -print | \
-	xargs -n 16 -P "$$(nproc)" $(CC) -fsyntax-only $(DEFS) $(DEFAULT_INCLUDES) $(AM_CPPFLAGS) $(CPPFLAGS) $(AM_CFLAGS) $(CFLAGS)
+	@$(MAKE) -s -k -j"$$(nproc)" -f $(srcdir)/tests/warnings.mk srcdir=$(srcdir) \
+	    CHECK='$(CC) $(DEFS) $(DEFAULT_INCLUDES) $(AM_CPPFLAGS) $(CPPFLAGS) $(AM_CFLAGS) $(CFLAGS)'
 
 # Whole folders bring along what was built or installed in them.
 dist-hook:
