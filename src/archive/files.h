@@ -32,6 +32,10 @@ struct archive_room {
     uint64_t free_bytes;
 };
 
+/* A long write costs least when each byte lies at the same place of a page in memory as in the
+ * file. */
+#define ARCHIVE_PAGE_BYTES 4096
+
 struct archive_files {
     void (*list)(void *ctx,
                  void (*found_cb)(void *ctx, struct segment_name name),

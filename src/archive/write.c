@@ -6,6 +6,7 @@
 
 #include <string.h>
 
+#define CACHE_LINE_BYTES    64
 #define RETRY_MS            1000
 #define RETRY_MOST_BYTES    (32u << 20)
 #define GATHERED_KEEP_BYTES (2u << 20)
@@ -174,14 +175,13 @@ append(struct keeper *k, struct kept_segment *s, uint32_t offset, struct slice b
 static void
 flush(struct keeper *k, struct gather *g)
 {
-    struct slice bytes = g->parts[0];
-    if (g->count > 1) {
-        bytes_clear(&k->gathered);
-        for (size_t i = 0; i < g->count; i++)
-            bytes_put_slice(&k->gathered, g->parts[i]);
-        bytes = slice_of(k->gathered.data, k->gathered.size);
-    }
-    append(k, g->segment, g->offset, bytes);
+    bytes_clear(&k->gathered);
+    uint8_t *room = bytes_extend(&k->gathered, ARCHIVE_PAGE_BYTES + g->size_bytes);
+    uint8_t *begin = room + (g->offset - (uintptr_t)room) % ARCHIVE_PAGE_BYTES;
+    uint8_t *end = begin;
+    for (size_t i = 0; i < g->count; i++)
+        end = mempcpy(end, g->parts[i].data, g->parts[i].size);
+    append(k, g->segment, g->offset, slice_of(begin, g->size_bytes));
     g->count = g->size_bytes = 0;
     if (k->gathered.capacity > GATHERED_KEEP_BYTES)
         bytes_fini(&k->gathered);
@@ -238,6 +238,9 @@ gather_entry(struct keeper *k, struct gather **all, struct slice entry)
     struct archived_record record;
     if (entry_open(&reader, entry) != ST_OK)
         return;
+    /* Another thread has written it, a while ago; and each record says where the next one is. */
+    for (size_t at = 0; at < entry.size; at += CACHE_LINE_BYTES)
+        __builtin_prefetch(entry.data + at);
     while (entry_next_archived(&reader, &record)) {
         struct gather *g = gather_for(
             k, all, (struct segment_name){record.topic, record.place.segment});

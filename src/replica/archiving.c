@@ -10,7 +10,7 @@
 #include <string.h>
 
 #define WRITE_ENTRIES 1024 /* a write is posted when it has so many, or bytes, or age */
-#define WRITE_BYTES   (512u << 10)
+#define WRITE_BYTES   (1u << 20)
 #define WRITE_MS      100
 #define ENTRY_BYTES   128 /* of memory, beside its payload */
 #define LOOK_MS       500

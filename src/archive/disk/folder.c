@@ -18,6 +18,8 @@
  * finds little to do, and the log's syncs wait behind little. The stretches before it
  * leave the page cache: they are seldom read, and their pages serve the next writes. */
 #define WRITE_BACK_BYTES (2u << 20)
+/* From here on the page cache costs more processor time than waiting for the disk does. */
+#define DIRECT_BYTES     (128u << 10)
 
 struct path {
     char text[PATH_MAX];
@@ -115,6 +117,39 @@ free_beyond_end(int fd)
             ftruncate(fd, s.st_size) == 0);
 }
 
+/* Gives how many bytes it has written; errno says why not all. */
+static size_t
+write_all(int fd, struct slice bytes, size_t offset)
+{
+    size_t done = 0;
+    while (done < bytes.size) {
+        ssize_t n =
+            pwrite(fd, bytes.data + done, bytes.size - done, (off_t)(offset + done));
+        if (n <= 0)
+            break;
+        done += (size_t)n;
+    }
+    return done;
+}
+
+/* The start of a long write, up to the end of its last whole page; the pages go past the page
+ * cache. Gives how many bytes that were: fewer where the file system will not. */
+static size_t
+write_pages(int fd, struct slice bytes, size_t offset)
+{
+    size_t head = -offset % ARCHIVE_PAGE_BYTES;
+    if (bytes.size < DIRECT_BYTES ||
+        ((uintptr_t)bytes.data - offset) % ARCHIVE_PAGE_BYTES != 0)
+        return 0;
+    size_t done = write_all(fd, slice_of(bytes.data, head), offset);
+    if (done < head || fcntl(fd, F_SETFL, O_DIRECT) != 0)
+        return done;
+    size_t size = (bytes.size - head) / ARCHIVE_PAGE_BYTES * ARCHIVE_PAGE_BYTES;
+    done += write_all(fd, slice_of(bytes.data + head, size), offset + head);
+    (void)fcntl(fd, F_SETFL, 0);
+    return done;
+}
+
 static enum status
 write_file(void *ctx, struct segment_name name, uint32_t offset, struct slice bytes)
 {
@@ -124,15 +159,15 @@ write_file(void *ctx, struct segment_name name, uint32_t offset, struct slice by
     int fd = open_file(path_of(&path, ctx, &name), O_WRONLY | O_CREAT);
     if (fd < 0 && errno == ENOENT && mkdir(path_of(&folder, ctx, NULL), 0700) == 0)
         fd = open_file(path.text, O_WRONLY | O_CREAT);
-    while (fd >= 0 && done < bytes.size) {
-        ssize_t n =
-            pwrite(fd, bytes.data + done, bytes.size - done, (off_t)(offset + done));
-        if (n <= 0)
-            break;
-        done += (size_t)n;
+    bool is_cached = true;
+    if (fd >= 0) {
+        done = write_pages(fd, bytes, offset);
+        is_cached = done < ARCHIVE_PAGE_BYTES;
+        done += write_all(fd, slice_of(bytes.data + done, bytes.size - done),
+                          offset + done);
     }
     size_t full = (offset + done) / WRITE_BACK_BYTES * WRITE_BACK_BYTES;
-    if (done == bytes.size && full > offset) {
+    if (done == bytes.size && full > offset && is_cached) {
         (void)sync_file_range(fd, 0, (off_t)full, SYNC_FILE_RANGE_WRITE);
         if (full > WRITE_BACK_BYTES)
             (void)posix_fadvise(fd, 0, (off_t)(full - WRITE_BACK_BYTES),
