@@ -33,11 +33,12 @@ RLOG_LIBS = raft/librlog.a $(RAFT_LIBS) $(BASE_LIBS)
 DISK_LIBS = raft/offline/liboffline.a raft/disk/libdisk.a $(RLOG_LIBS)
 CLUSTER_LIBS = cluster/libcluster.a $(RLOG_LIBS) $(LIBUV_LIBS)
 ARCHIVE_LIBS = src/archive/disk/libdisk.a src/archive/libarchive.a $(QUEUE_LIBS)
-REPLICA_LIBS = src/replica/libreplica.a src/archive/libarchive.a raft/librlog.a $(RAFT_LIBS) $(BROKER_LIBS)
+GATEWAY_LIBS = src/gateway/libgateway.a $(BROKER_LIBS)
+REPLICA_LIBS = src/replica/libreplica.a src/gateway/libgateway.a src/archive/libarchive.a raft/librlog.a $(RAFT_LIBS) $(BROKER_LIBS)
 INSIGHT_LIBS = src/insight/libinsight.a src/protocol/content/libcontent.a $(BROKER_LIBS)
 NET_LIBS = src/net/libnet.a $(PROTOCOL_LIBS) $(LIBEVENT_LIBS)
 SERVER_LIBS = src/server/libserver.a src/admin/libadmin.a src/control/libcontrol.a src/node/libnode.a src/insight/libinsight.a src/auth/libauth.a \
-	src/net/libnet.a src/replica/libreplica.a src/archive/disk/libdisk.a src/archive/libarchive.a cluster/libcluster.a \
+	src/net/libnet.a src/replica/libreplica.a src/gateway/libgateway.a src/archive/disk/libdisk.a src/archive/libarchive.a cluster/libcluster.a \
 	raft/offline/liboffline.a raft/disk/libdisk.a raft/librlog.a $(RAFT_LIBS) \
 	src/protocol/websocket/libwebsocket.a src/protocol/sqs/libsqs.a src/protocol/smq/libsmq.a \
 	src/protocol/amqp/libamqp.a src/protocol/http/libhttp.a src/protocol/content/libcontent.a src/wire/libwire.a \
@@ -64,6 +65,7 @@ include $(srcdir)/raft/offline/files.mk
 include $(srcdir)/cluster/files.mk
 include $(srcdir)/src/archive/files.mk
 include $(srcdir)/src/archive/disk/files.mk
+include $(srcdir)/src/gateway/files.mk
 include $(srcdir)/src/replica/files.mk
 include $(srcdir)/src/net/files.mk
 include $(srcdir)/src/auth/files.mk

@@ -125,6 +125,16 @@ enum status rlog_receive(struct rlog *r,
                          uint8_t kind,
                          struct blob *frame,
                          uint64_t now_ms) MUST_USE;
+/* What a leader has committed, said outside the log's own frames. */
+struct rlog_commit {
+    uint64_t leader;
+    uint64_t term;
+    uint64_t index;
+};
+/* A follower of that leader and term applies what it has of it, and need not wait for the next
+ * frame of the log. Nothing is sent. To any other node it means nothing. */
+void
+rlog_hear_commit(struct rlog *r, const struct rlog_commit *commit, uint64_t now_ms);
 /* The link to a peer came up or went down. was_refused: its address refused or reset
  * us, so its process is gone (fast election when it was the leader). */
 void rlog_peer_up(struct rlog *r, uint64_t peer, uint64_t now_ms);

@@ -196,6 +196,7 @@ struct rlog_source {
     const struct rlog_entry *entries;      /* in the same order */
     bool is_stale;                         /* the message was of an older term (G1) */
     bool is_submit;
+    bool is_unasked;    /* no peer has sent the message, so none gets its answer */
     uint64_t rejecting; /* the peer whose rejection this is, or 0 */
 };
 

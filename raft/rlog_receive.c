@@ -407,3 +407,25 @@ rlog_receive(
     rlog_settle(r);
     return st;
 }
+
+/* HEARD_COMMIT: a log that ends with an entry of the leader's term is the leader's up to there. So
+ * this is the heartbeat that the leader would send, and the library does the rest. */
+void
+rlog_hear_commit(struct rlog *r, const struct rlog_commit *commit, uint64_t now_ms)
+{
+    rlog_note_time(r, now_ms);
+    uint64_t index = commit->index < r->stored ? commit->index : r->stored;
+    if (r->is_stopped || r->is_installing || index <= r->commit || rlog_is_leader(r) ||
+        commit->term != raft_current_term(&r->raft) ||
+        commit->leader != rlog_known_leader(r) ||
+        rlog_term_of(r, r->log.last) != commit->term)
+        return;
+    struct raft_message m;
+    memset(&m, 0, sizeof m);
+    m.type = RAFT_APPEND_ENTRIES;
+    m.append_entries.term = m.append_entries.prev_log_term = commit->term;
+    m.append_entries.prev_log_index = r->log.last;
+    m.append_entries.leader_commit = index;
+    feed(r, commit->leader, &m, &(struct rlog_source){.is_unasked = true});
+    rlog_settle(r);
+}

@@ -253,7 +253,8 @@ rlog_send_message(struct rlog *r,
         send_entries(r, rlog_peer(r, m->server_id), &m->append_entries, src);
         break;
     case RAFT_APPEND_ENTRIES_RESULT:
-        send_append_result(r, m, src);
+        if (!src->is_unasked)
+            send_append_result(r, m, src);
         break;
     case RAFT_REQUEST_VOTE:
         rlog_wire_put_vote(&r->head, &m->request_vote);

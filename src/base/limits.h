@@ -98,6 +98,17 @@
 #define LIMIT_ID_AHEAD_MS       2000        /* ids before the last committed stamp */
 
 /* Cluster (the log's own windows are in raft/rlog_int.h). */
+#define LIMIT_STAY_MS                                                                  \
+    10000                /* clients wait so long for a leader, and it for their node */
+#ifndef LIMIT_LOAN_BYTES /* the simulator has smaller ones */
+#define LIMIT_LOAN_BYTES                                                               \
+    128 /* a body from here on is not sent back to where it came from */
+#define LIMIT_CHANNEL_BYTES                                                            \
+    (1u << 20) /* between a node and the leader, not taken yet */
+#define LIMIT_CHANNEL_FRAME_BYTES (128u << 10)
+#endif
+/* Of unanswered requests whose connections have ended: then a follower lets new ones wait. */
+#define LIMIT_LEFT_BYTES       (16u << 20)
 #define LIMIT_PEERS            9
 #define LIMIT_FRAME_BYTES      (LIMIT_ENTRY_BYTES + (64u << 10))
 #define LIMIT_PEER_QUEUE_BYTES (64u << 20)

@@ -109,6 +109,12 @@ mem_calloc(size_t count, size_t size_bytes)
 }
 
 void *
+mem_copy(const void *from, size_t size_bytes)
+{
+    return memcpy(mem_alloc(size_bytes), from, size_bytes);
+}
+
+void *
 mem_realloc(void *old, size_t size_bytes)
 {
     void *p = reallocate(old, size_bytes);

@@ -15,6 +15,8 @@
 void *mem_alloc(size_t size_bytes) __attribute__((malloc, returns_nonnull));
 void *mem_calloc(size_t count, size_t size_bytes)
     __attribute__((malloc, returns_nonnull));
+void *mem_copy(const void *from, size_t size_bytes)
+    __attribute__((malloc, returns_nonnull));
 void *mem_realloc(void *old, size_t size_bytes) __attribute__((returns_nonnull));
 
 /* NULL when memory is out or the test hook says so. */

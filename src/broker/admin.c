@@ -210,6 +210,16 @@ set_config(struct broker *b, struct client *c, struct request *r)
     reply_ok(b, c, r, REPLY_STATUS, batch_open_number(b));
 }
 
+void
+admin_subscribe(struct broker *b, struct client *c, uint32_t secs)
+{
+    c->push_ms = (uint64_t)1000 * secs;
+    if (secs > 0)
+        timer_set(b, &c->push, b->clock.time_ms + c->push_ms);
+    else
+        timer_cancel(b, &c->push);
+}
+
 static void
 live_stats(struct broker *b, struct client *c, struct request *r)
 {
@@ -224,13 +234,8 @@ live_stats(struct broker *b, struct client *c, struct request *r)
         refuse(b, c, r, code);
         return;
     }
-    if (fields->has_subscribe) {
-        c->push_ms = (uint64_t)1000 * fields->subscribe_secs;
-        if (c->push_ms > 0)
-            timer_set(b, &c->push, b->clock.time_ms + c->push_ms);
-        else
-            timer_cancel(b, &c->push);
-    }
+    if (fields->has_subscribe)
+        admin_subscribe(b, c, fields->subscribe_secs);
     part_live(b, c->part, r->reply.live);
     reply_ok(b, c, r, REPLY_LIVESTATS, batch_barrier(b));
 }

@@ -33,5 +33,7 @@ void admin_notify(struct broker *b,
 /* A new leader, before anything else: messages whose bodies are damaged go to the DLQ.
  */
 void admin_bury_damaged(struct broker *b, struct part *part);
+/* Live statistics are pushed to it so often; 0: no more. */
+void admin_subscribe(struct broker *b, struct client *c, uint32_t secs);
 
 #endif

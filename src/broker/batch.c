@@ -50,6 +50,7 @@ batches_drop(struct batches *s)
         struct flight *flight = batch_flight(s, number);
         parcel_chain_free(&flight->effects);
         blob_put(flight->entry);
+        bytes_fini(&flight->loans);
         *flight = (struct flight){0};
     }
     s->open++; /* what was open will not be committed under its number */
@@ -86,6 +87,7 @@ close_open(struct broker *b)
     struct batches *s = &b->batches;
     assert(s->bytes.size > 0);
     struct flight *flight = batch_flight(s, s->open);
+    receipts_write(b);
     flight->entry = blob_copy(slice_of(s->bytes.data, s->bytes.size));
     s->closed_bytes += s->bytes.size;
     bytes_clear(&s->bytes);
@@ -101,7 +103,7 @@ begin(struct broker *b, bool is_sync, bool must_close)
 {
     struct batches *s = &b->batches;
     struct flight *flight = batch_flight(s, s->open);
-    if (s->bytes.size > 0 &&
+    if (s->bytes.size > 0 && !s->deciding.is_tied &&
         ((must_close && s->pins == 0) || (is_sync && !flight->is_sync))) {
         close_open(b);
         flight = batch_flight(s, s->open);
@@ -121,14 +123,19 @@ begin(struct broker *b, bool is_sync, bool must_close)
     return flight->stamp_ms;
 }
 
+static bool
+is_large(const struct batches *s)
+{
+    return s->bytes.size + s->receipt_bytes >= LIMIT_ENTRY_CLOSE_BYTES;
+}
+
 uint64_t
 batch_begin(struct broker *b, bool is_sync)
 {
     const struct batches *s = &b->batches;
     uint64_t stamp_ms = batch_flight(s, s->open)->stamp_ms;
-    bool must_close = s->bytes.size >= LIMIT_ENTRY_CLOSE_BYTES ||
-                      b->clock.time_ms > stamp_ms + OPEN_MOST_MS;
-    return begin(b, is_sync, must_close);
+    uint64_t most_ms = s->deciding.needs_now ? 0 : OPEN_MOST_MS;
+    return begin(b, is_sync, is_large(s) || b->clock.time_ms > stamp_ms + most_ms);
 }
 
 uint64_t
@@ -136,9 +143,7 @@ batch_begin_now(struct broker *b, bool is_sync)
 {
     const struct batches *s = &b->batches;
     uint64_t stamp_ms = batch_flight(s, s->open)->stamp_ms;
-    bool must_close =
-        s->bytes.size >= LIMIT_ENTRY_CLOSE_BYTES || b->clock.time_ms > stamp_ms;
-    return begin(b, is_sync, must_close);
+    return begin(b, is_sync, is_large(s) || b->clock.time_ms > stamp_ms);
 }
 
 void
@@ -165,6 +170,8 @@ batch_add(struct broker *b, struct part *part, const struct record *record)
     size_t before = bytes->size;
     entry_add(bytes, record);
     assert(bytes->size <= LIMIT_ENTRY_BYTES);
+    if (s->deciding.parcel != NULL && record->type != RECORD_NOOP)
+        s->deciding.is_tied = true;
     if (part != NULL)
         part->written += bytes->size - before;
     if (record->type != RECORD_ACK && record->type != RECORD_NACK) {
@@ -245,6 +252,12 @@ batch_held_until(const struct broker *b)
 }
 
 bool
+batch_is_overdue(const struct broker *b)
+{
+    return b->batches.deciding.is_tied && is_large(&b->batches);
+}
+
+bool
 batch_is_idle(const struct broker *b)
 {
     return b->batches.first == b->batches.open && b->batches.bytes.size == 0;
@@ -265,6 +278,7 @@ broker_take_batch(struct broker *b, uint64_t now_ms, struct batch *ret_batch)
         .number = s->to_take,
         .entry = flight->entry,
         .is_sync = flight->is_sync,
+        .loans = {flight->loans.data, flight->loans.size},
     };
     s->closed_bytes -= flight->entry->size;
     s->copies = 0;
@@ -279,6 +293,7 @@ commit_first(struct broker *b)
     struct batches *s = &b->batches;
     struct flight *flight = batch_flight(s, s->first);
     journal_commit(b->state, JOURNAL_KEY | s->first);
+    bytes_fini(&flight->loans);
     s->committed_ms = flight->stamp_ms;
     b->config_version += flight->is_config;
     parcel_chain_move(&b->out, &flight->effects);

@@ -20,6 +20,7 @@
 #define HF_BROKER_BATCH_H
 
 #include "base/mailbox.h"
+#include "broker/receipts.h"
 #include "queue/state.h"
 
 #define BATCH_HOLD_MS 2
@@ -31,6 +32,7 @@ struct batch;
 struct flight {
     struct mail_chain effects; /* parcels that leave when it is committed */
     struct blob *entry;        /* closed and not taken yet */
+    struct bytes loans;        /* as in struct batch */
     uint64_t stamp_ms;
     uint64_t index; /* log index once submitted */
     bool is_sync;
@@ -45,10 +47,12 @@ struct batches {
     uint64_t to_submit;
     uint64_t to_take;
     uint64_t open;
-    struct bytes bytes;    /* the open batch's entry; empty: it has no record */
-    size_t closed_bytes;   /* in entries not taken */
-    size_t copies;         /* that topics have made since the last one was taken */
-    uint32_t pins;         /* batch_pin() */
+    struct bytes bytes;  /* the open batch's entry; empty: it has no record */
+    size_t closed_bytes; /* in entries not taken */
+    size_t copies;       /* that topics have made since the last one was taken */
+    uint32_t pins;       /* batch_pin() */
+    struct deciding deciding;
+    size_t receipt_bytes;  /* that the open batch will get when it closes */
     uint64_t committed_ms; /* stamp of the last committed batch */
     /* Monotonic. */
     uint64_t hold_until_ms; /* the open batch, while it is not urgent */
@@ -92,6 +96,8 @@ uint64_t batch_read_tag(const struct broker *b);
 uint64_t batch_barrier(struct broker *b);
 /* When the open batch is to be taken, if it may wait; else 0. */
 uint64_t batch_held_until(const struct broker *b);
+/* The open batch is large enough, and cannot close before a request is answered. */
+bool batch_is_overdue(const struct broker *b);
 /* Nothing is open, waiting or in flight. */
 bool batch_is_idle(const struct broker *b);
 struct flight *batch_flight(const struct batches *s, uint64_t number);

@@ -145,6 +145,7 @@ broker_stop_leading(struct broker *b)
     }
     assert(b->clients.count == 0 && b->timers.count == 0 && list_is_empty(&b->dirty));
     batches_drop(&b->batches);
+    receipts_drop(b);
     parcel_chain_free(&b->out);
     state_drop_volatile(s);
     journal_rollback(s);
@@ -285,31 +286,21 @@ broker_config_version(const struct broker *b)
     return b->config_version;
 }
 
+/* c: NULL when it is not known, or has only made calls. */
 static void
-handle_closed(struct broker *b, struct client *c, const struct signal *signal)
+handle_closed(struct broker *b, struct client *c, struct signal *signal)
 {
-    struct part *part = c->part;
-    if (c->seat != NULL) {
-        if (signal->frames_sent > c->frames_sent)
-            c->frames_sent = signal->frames_sent;
-        if (c->is_link)
-            link_detach(b, c);
-        else
-            session_drop(b, c);
+    if (c != NULL) {
+        struct part *part = c->part;
+        client_gone(b, c, signal->frames_sent);
+        dispatch(b, part);
+    } else {
+        poll_forget(b, &signal->parcel);
     }
-    client_free(b, c);
-    dispatch(b, part);
-}
-
-static void
-handle_signal(struct broker *b, struct client *c, struct parcel *parcel)
-{
-    struct signal *signal = (struct signal *)(void *)parcel;
-    if (parcel->kind == PARCEL_CLOSED)
-        handle_closed(b, c, signal);
+    if (signal->parcel.origin != 0)
+        effect_post(b, NULL, &signal->parcel, batch_read_tag(b));
     else
-        client_progress(b, c, signal);
-    parcel_free(parcel);
+        parcel_free(&signal->parcel);
 }
 
 /* Which requests fit the connection's role. */
@@ -385,6 +376,7 @@ handle_request(struct broker *b, struct client *c, struct request *r)
     case PARCEL_DRAINED:
     case PARCEL_PROBE:
     case PARCEL_CLOSE:
+    case PARCEL_ATTACH:
         assert(false); /* parser_code() let none of these through */
     }
 }
@@ -398,20 +390,12 @@ handle_unknown(struct broker *b, struct parcel *parcel)
                      batch_read_tag(b));
         return;
     }
-    if (parcel->kind == PARCEL_CLOSED)
-        poll_forget(b, parcel->conn);
     parcel_free(parcel);
 }
 
-void
-broker_handle(struct broker *b, struct parcel *parcel)
+static void
+handle(struct broker *b, struct parcel *parcel)
 {
-    assert(parcel->kind <= PARCEL_PROGRESS);
-    if (!b->is_leading) {
-        parcel_free(parcel);
-        return;
-    }
-    b->assigns_left++;
     if (parcel->kind == PARCEL_LOGIN) {
         login_handle(b, (struct request *)(void *)parcel);
         return;
@@ -423,13 +407,46 @@ broker_handle(struct broker *b, struct parcel *parcel)
         broker_set_actor(b, NULL);
         return;
     }
-    struct client *c = client_find(b, parcel->conn);
-    if (c == NULL)
+    struct client *c = client_find(b, parcel->origin, parcel->conn);
+    if (parcel->kind == PARCEL_CLOSED) {
+        handle_closed(b, c, (struct signal *)(void *)parcel);
+    } else if (c == NULL) {
         handle_unknown(b, parcel);
-    else if (parcel->kind >= PARCEL_CLOSED)
-        handle_signal(b, c, parcel);
-    else if (c->phase == CLIENT_OPEN)
+    } else if (parcel->kind == PARCEL_PROGRESS) {
+        client_progress(b, c, (struct signal *)(void *)parcel);
+        parcel_free(parcel);
+    } else if (c->phase == CLIENT_OPEN) {
         handle_request(b, c, (struct request *)(void *)parcel);
-    else
+    } else {
         parcel_free(parcel); /* before the login's reply, or after the last one */
+    }
+}
+
+/* What is frequent has one record that decides, or records that take no time from the stamp: it
+ * leaves open a batch of acks that waits for company. */
+static bool
+needs_now(const struct parcel *parcel)
+{
+    if (parcel->kind != PARCEL_CALL)
+        return parcel->kind != PARCEL_PUBLISH && parcel->kind != PARCEL_SETTLE;
+    enum call_verb verb = CONTAINER_OF(parcel, const struct call, parcel)->verb;
+    return verb != CALL_SEND && verb != CALL_DELETE;
+}
+
+void
+broker_handle(struct broker *b, struct parcel *parcel)
+{
+    assert(parcel->kind <= PARCEL_PROGRESS);
+    if (!b->is_leading) {
+        parcel_free(parcel);
+        return;
+    }
+    b->assigns_left++;
+    if (parcel->origin == 0 || !parcel_is_asked(parcel->kind)) {
+        handle(b, parcel);
+        return;
+    }
+    struct deciding outer = receipts_begin(b, parcel, needs_now(parcel));
+    handle(b, parcel);
+    receipts_end(b, outer);
 }

@@ -47,7 +47,7 @@ void broker_set_state(struct broker *b, struct state *state);
  * time_ms (at least the state's stamp) at monotonic now_ms. */
 void broker_lead(struct broker *b, uint64_t now_ms, uint64_t time_ms);
 /* Leadership is lost, or a submit was refused: all connections and effects are dropped
- * without a word (the network threads close them), volatile messages go, the journal is
+ * without a word (their gateways take them to the next leader), volatile messages go, the journal is
  * rolled back and freed. The state is that of the last committed batch. */
 void broker_stop_leading(struct broker *b);
 bool broker_is_leading(const struct broker *b);
@@ -79,7 +79,8 @@ void broker_set_memory(struct broker *b, bool has_room);
 void broker_set_quiet(struct broker *b, bool is_quiet);
 /* Monotonic ms of the next thing to do; UINT64_MAX when there is none. */
 uint64_t broker_deadline(const struct broker *b);
-/* A request or signal from a network thread; takes it. */
+/* A request or signal from a network thread; takes it. The PARCEL_CLOSED of a gateway comes
+ * back, behind all else for that client. */
 void broker_handle(struct broker *b, struct parcel *parcel);
 /* The answer to broker_take_verify(). */
 void broker_verified(struct broker *b, uint64_t conn, bool is_good);
@@ -149,6 +150,8 @@ struct batch {
     uint64_t number;    /* grows by one each */
     struct blob *entry; /* the encoded entry; the caller owns the reference */
     bool is_sync;
+    struct slice
+        loans; /* each a struct loan (broker/gateways.h); until it is submitted */
 };
 
 /* Closes the open batch and gives it, oldest first: false when there is none. A turn
@@ -184,7 +187,7 @@ void broker_take_parcels(struct broker *b, struct mail_chain *out);
  * are valid until broker_verified() or the next broker_handle() of that connection's
  * close. */
 struct verify {
-    uint64_t conn;
+    uint64_t conn; /* names the client, with its origin */
     uint32_t queue;
     enum login_role role;
     const struct login_secret *secret; /* of the queue's role, always there */

@@ -43,7 +43,8 @@ void polls_serve(struct broker *b, struct part *part);
 /* It has waited long enough. */
 void poll_end(struct broker *b, struct poll *poll);
 /* Whoever asked has gone. */
-void poll_forget(struct broker *b, uint64_t conn);
+void poll_forget(struct broker *b, const struct parcel *closed);
+void polls_forget_origin(struct broker *b, struct part *part, uint16_t origin);
 /* The queue goes: answers them all. */
 void polls_refuse(struct broker *b, struct part *part, unsigned code);
 /* The term ends: forgets them all. */

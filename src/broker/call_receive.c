@@ -131,8 +131,9 @@ poll_of(struct map_node *node)
 static bool
 is_of_conn(const void *key, const struct map_node *node)
 {
-    return CONTAINER_OF(node, struct poll, in_polls)->call->parcel.conn ==
-           *(const uint64_t *)key;
+    const struct parcel *own = &CONTAINER_OF(node, struct poll, in_polls)->call->parcel;
+    const struct parcel *other = key;
+    return own->conn == other->conn && own->origin == other->origin;
 }
 
 static void
@@ -172,7 +173,10 @@ first_poll(const struct part *part)
 void
 polls_serve(struct broker *b, struct part *part)
 {
-    serve(b, part->queue, poll_take(b, first_poll(part)));
+    struct call *call = poll_take(b, first_poll(part));
+    struct deciding outer = receipts_begin(b, &call->parcel, false);
+    serve(b, part->queue, call);
+    receipts_end(b, outer);
 }
 
 void
@@ -182,11 +186,22 @@ poll_end(struct broker *b, struct poll *poll)
 }
 
 void
-poll_forget(struct broker *b, uint64_t conn)
+poll_forget(struct broker *b, const struct parcel *closed)
 {
     struct map_node *node;
-    while ((node = map_find(&b->polls, map_hash_u64(conn), &conn, is_of_conn)) != NULL)
+    while ((node = map_find(&b->polls, map_hash_u64(closed->conn), closed,
+                            is_of_conn)) != NULL)
         parcel_free(&poll_take(b, poll_of(node))->parcel);
+}
+
+void
+polls_forget_origin(struct broker *b, struct part *part, uint16_t origin)
+{
+    LIST_FOREACH_SAFE (node, &part->polls) {
+        struct poll *poll = CONTAINER_OF(node, struct poll, in_part);
+        if (poll->call->parcel.origin == origin)
+            parcel_free(&poll_take(b, poll)->parcel);
+    }
 }
 
 void

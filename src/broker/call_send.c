@@ -6,6 +6,9 @@
 #include "broker/publish.h"
 #include "queue/dedup.h"
 
+/* The messages of a call share one entry with its receipt, behind what is in there already. */
+#define SEND_MOST_BYTES (LIMIT_ENTRY_BYTES - 4 * LIMIT_ENTRY_CLOSE_BYTES)
+
 /* What the call left to the queue. */
 static void
 complete(const struct queue *q, struct call_send *send)
@@ -66,8 +69,12 @@ call_send(struct broker *b, struct part *part, struct call *call)
     const struct queue *q = part->queue;
     uint64_t tag = TAG_NONE;
     bool is_whole = (call->flags & CALL_IS_WHOLE) != 0;
+    uint64_t size_bytes = 0;
     for (unsigned i = 0; i < call->entries; i++) {
         unsigned code = check(q, &call->send[i]);
+        size_bytes += code == 0 ? call->send[i].publish.body->size : 0;
+        if (code == 0 && size_bytes > SEND_MOST_BYTES)
+            code = FAILURE_BODY_SIZE;
         call->results[i].code = (uint16_t)code;
         if (code != 0 && is_whole) {
             call_refuse(b, call, code);

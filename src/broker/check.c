@@ -68,7 +68,7 @@ check_seat(const struct part *part, const struct session *x)
         return "a seat's connection sits elsewhere";
     if (tree_is_linked(&seat->in_room) != seat_has_room(seat))
         return "the line of seats with room is wrong";
-    if (tree_is_linked(&seat->in_saved) != x->is_saved)
+    if (tree_is_linked(&seat->in_saved) != (x->is_saved && !seat->is_awaited))
         return "the order of saved sessions is wrong";
     return check_emission(seat);
 }
@@ -141,7 +141,7 @@ check_part(const struct broker *b, const struct part *part)
     struct tree_node *n = tree_first(&part->queue->line);
     for (; n != NULL && fault == NULL; n = tree_next(n)) {
         const struct session *x = CONTAINER_OF(n, struct session, in_line);
-        saved += x->is_saved;
+        saved += x->is_saved && seat_of(x) != NULL && !seat_of(x)->is_awaited;
         fault = check_seat(part, x);
     }
     if (fault == NULL && (!tree_check(&part->room) || !tree_check(&part->saved)))

@@ -1,55 +1,102 @@
-/* Clients: they are found by a number that this node made, so its bits are mixed and
+/* Clients: they are found by a number that a node made, so its bits are mixed and
  * not keyed; requests come in runs, so the last one found is tried first. */
 #include "broker/client.h"
 
 #include "base/mem.h"
 #include "broker/inside.h"
+#include "broker/link.h"
+#include "broker/session.h"
 #include "broker/timer.h"
 
 #include <assert.h>
 
+struct client_name {
+    uint16_t origin;
+    uint64_t id;
+};
+
 static uint64_t
-hash_id(uint64_t id)
+hash_name(struct client_name name)
 {
-    uint64_t x = id * UINT64_C(0x9e3779b97f4a7c15);
+    uint64_t x =
+        (name.id + ((uint64_t)name.origin << 24)) * UINT64_C(0x9e3779b97f4a7c15);
     return x ^ (x >> 32);
 }
 
 static bool
-has_id(const void *key, const struct map_node *node)
+has_name(const void *key, const struct map_node *node)
 {
-    return CONTAINER_OF(node, struct client, in_clients)->id == *(const uint64_t *)key;
+    const struct client *c = CONTAINER_OF(node, struct client, in_clients);
+    const struct client_name *name = key;
+    return c->id == name->id && c->origin == name->origin;
 }
 
 struct client *
-client_find(struct broker *b, uint64_t id)
+client_find(struct broker *b, uint16_t origin, uint64_t id)
 {
-    if (b->last_client != NULL && b->last_client->id == id)
+    const struct client_name name = {origin, id};
+    if (b->last_client != NULL && has_name(&name, &b->last_client->in_clients))
         return b->last_client;
-    struct map_node *node = map_find(&b->clients, hash_id(id), &id, has_id);
+    struct map_node *node = map_find(&b->clients, hash_name(name), &name, has_name);
     if (node == NULL)
         return NULL;
     b->last_client = CONTAINER_OF(node, struct client, in_clients);
     return b->last_client;
 }
 
-struct client *
-client_new(struct broker *b, struct part *part, struct request *login)
+uint64_t
+client_verify_number(const struct client *c)
 {
-    struct client *c = mem_calloc(1, sizeof *c);
-    c->id = login->parcel.conn;
-    c->part = part;
-    c->is_link = login->login->link.name_size > 0;
-    c->phase = CLIENT_VERIFYING;
-    c->role = login->login->role;
-    c->type = login->login->type;
-    c->push.kind = TIMER_PUSH;
-    c->push.owner = c;
+    return parcel_number(c->id, c->origin);
+}
+
+struct client *
+client_find_verifying(struct broker *b, uint64_t number)
+{
+    struct client *c = b->is_leading ? client_find(b, (uint16_t)parcel_client(number),
+                                                   parcel_connection(number))
+                                     : NULL;
+    return c != NULL && c->phase == CLIENT_VERIFYING ? c : NULL;
+}
+
+struct client *
+client_new(struct broker *b,
+           struct part *part,
+           const struct parcel *from,
+           const struct standing *standing)
+{
+    struct client *c = mem_alloc(sizeof *c);
+    *c = (struct client){
+        .id = from->conn,
+        .origin = from->origin,
+        .part = part,
+        .phase = CLIENT_VERIFYING,
+        .is_link = standing->is_link,
+        .role = standing->role,
+        .type = standing->type,
+        .delivered = standing->delivered,
+        .charged = standing->charged_bytes,
+        .frames_sent = standing->frames_sent,
+        .sent = standing->bytes_sent,
+        .push = {.kind = TIMER_PUSH, .owner = c},
+    };
     assert((unsigned)c->role < ROLE_COUNT && (unsigned)c->type < QUEUE_TYPE_COUNT);
-    map_insert(&b->clients, &c->in_clients, hash_id(c->id));
+    map_insert(&b->clients, &c->in_clients,
+               hash_name((struct client_name){c->origin, c->id}));
     list_push_back(&part->clients, &c->in_part);
+    b->links += c->is_link;
+    return c;
+}
+
+struct client *
+client_log_in(struct broker *b, struct part *part, struct request *login)
+{
+    const struct standing standing = {.role = login->login->role,
+                                      .type = login->login->type,
+                                      .is_link = login->login->link.name_size > 0};
+    struct client *c = client_new(b, part, &login->parcel, &standing);
+    login->login->ticket.queue = part->queue->number;
     if (c->is_link) {
-        b->links++;
         client_open(c);
     } else {
         c->login = login;
@@ -78,6 +125,18 @@ client_set_taken(struct broker *b, struct client *c, uint64_t bytes)
 }
 
 void
+client_gone(struct broker *b, struct client *c, uint64_t frames_sent)
+{
+    if (frames_sent > c->frames_sent)
+        c->frames_sent = frames_sent;
+    if (c->seat != NULL && c->is_link)
+        link_detach(b, c);
+    else if (c->seat != NULL)
+        session_drop(b, c);
+    client_free(b, c);
+}
+
+void
 client_free(struct broker *b, struct client *c)
 {
     assert(c->seat == NULL);
@@ -102,6 +161,7 @@ client_free(struct broker *b, struct client *c)
     if (c->login != NULL)
         parcel_free(&c->login->parcel);
     mem_free_secret(c->key_login);
+    bytes_fini(&c->kept);
     mem_free(c);
 }
 
@@ -115,7 +175,7 @@ broker_take_verify(struct broker *b, struct verify *ret_verify)
     const struct login_fields *login = c->login->login;
     const struct kept_login *kept = &c->part->queue->kept_logins[c->role];
     *ret_verify = (struct verify){
-        .conn = c->id,
+        .conn = client_verify_number(c),
         .queue = c->part->queue->number,
         .role = c->role,
         .secret = &c->part->queue->logins[c->role],
@@ -130,6 +190,5 @@ broker_take_verify(struct broker *b, struct verify *ret_verify)
 bool
 broker_is_verifying(struct broker *b, uint64_t conn)
 {
-    const struct client *c = b->is_leading ? client_find(b, conn) : NULL;
-    return c != NULL && c->phase == CLIENT_VERIFYING;
+    return client_find_verifying(b, conn) != NULL;
 }

@@ -2,21 +2,34 @@
 #ifndef HF_BROKER_CLIENT_H
 #define HF_BROKER_CLIENT_H
 
-#include "parcel/parcel.h"
+#include "parcel/attach.h"
 
 struct broker;
 struct client;
 struct part;
 
 /* NULL when it is not known (or no longer). */
-struct client *client_find(struct broker *b, uint64_t id);
-/* A new one that verifies its login; takes the request. A link is open at once, and
+struct client *client_find(struct broker *b, uint16_t origin, uint64_t id);
+/* A client whose password is checked has one number for both: it is the first of its
+ * connection, so there is room for the origin. */
+uint64_t client_verify_number(const struct client *c);
+struct client *client_find_verifying(struct broker *b, uint64_t number);
+/* A new one that is not open yet: the sender of that parcel, where it stands. */
+struct client *client_new(struct broker *b,
+                          struct part *part,
+                          const struct parcel *from,
+                          const struct standing *standing);
+/* The same for a login, which it verifies; takes the request. A link is open at once, and
  * the request stays the caller's. */
-struct client *client_new(struct broker *b, struct part *part, struct request *login);
+struct client *
+client_log_in(struct broker *b, struct part *part, struct request *login);
 /* Logged in: counts. */
 void client_open(struct client *c);
 /* Sets its taken_bytes, and the sums of them. */
 void client_set_taken(struct broker *b, struct client *c, uint64_t bytes);
+/* Its connection has ended, with so many deliveries sent: its session is saved or ends, and it
+ * is forgotten. The caller dispatches. */
+void client_gone(struct broker *b, struct client *c, uint64_t frames_sent);
 /* Forgets it: counts, timers, the login's request. Its seat must be gone. */
 void client_free(struct broker *b, struct client *c);
 

@@ -39,6 +39,7 @@ copy_publish(struct broker *b, struct part *part, struct publish_fields *publish
         client_deliver(b, c, delivery_new(c, publish->body, f), TAG_NONE);
         count++;
     }
+    part->has_copied = true;
     part->queue->totals.copy_received++;
     part->queue->totals.copy_delivered += count;
     return count;

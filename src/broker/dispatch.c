@@ -17,8 +17,6 @@
 
 #include <assert.h>
 
-#define DELIVERY_EXTRA_BYTES 128
-
 struct delivery *
 delivery_new(const struct client *c,
              struct blob *body,
@@ -27,6 +25,7 @@ delivery_new(const struct client *c,
     struct delivery *d = mem_alloc(sizeof *d);
     *d = (struct delivery){
         .parcel.conn = c->id,
+        .parcel.origin = c->origin,
         .parcel.kind = PARCEL_DELIVERY,
         .body = blob_get(body),
         .fields = *fields,
@@ -212,8 +211,14 @@ take(struct broker *b, struct part *part, struct message *m, struct seat *seat)
     struct delivery *d = delivery_of(seat->client, m);
     part->queue->totals.delivered++;
     part->queue->totals.redelivered += d->deliveries++ > 0;
+    d->is_taken = true;
+    d->parcel.number = (uint32_t)(seat->client->delivered + 1);
     delay_message_leaves(part, m);
+    struct deciding outer = receipts_begin(b, &d->parcel, false);
+    if (m->fields.durability > 0)
+        receipts_note_taken(b, seat->client, d);
     client_deliver(b, seat->client, d, settle_message(b, part, m, true));
+    receipts_end(b, outer);
     client_set_taken(b, seat->client, unsent_bytes(seat->client));
     seat_update(b, seat);
 }
@@ -260,7 +265,7 @@ dispatch(struct broker *b, struct part *part)
     }
     while (part_is_wanted(part) &&
            (m = waiting_ready(part->queue, b->clock.time_ms)) != NULL) {
-        if (b->assigns_left == 0) {
+        if (b->assigns_left == 0 || batch_is_overdue(b)) {
             dispatch_soon(b, part);
             return;
         }

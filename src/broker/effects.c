@@ -12,10 +12,13 @@ effect_post(struct broker *b, struct client *c, struct parcel *parcel, uint64_t 
     assert(tag <= b->batches.open);
     if (c != NULL) {
         assert(parcel->conn == c->id);
+        parcel->origin = c->origin;
         if (tag < c->last_tag)
             tag = c->last_tag;
         c->last_tag = tag;
     }
+    if (parcel->origin != 0 && parcel_is_asked(parcel->kind))
+        receipts_note(b, c, parcel);
     struct mail_chain *chain = &b->out;
     if (tag >= b->batches.first)
         chain = &batch_flight(&b->batches, tag)->effects;
@@ -41,6 +44,15 @@ void
 effect_close(struct broker *b, struct client *c, uint64_t tag)
 {
     post_bare(b, c, PARCEL_CLOSE, tag);
+}
+
+void
+effect_close_unknown(struct broker *b, const struct parcel *from, uint64_t tag)
+{
+    struct parcel *parcel = mem_alloc(sizeof *parcel);
+    *parcel = (struct parcel){
+        .conn = from->conn, .kind = PARCEL_CLOSE, .origin = from->origin};
+    effect_post(b, NULL, parcel, tag);
 }
 
 void
@@ -92,4 +104,10 @@ broker_take_parcels(struct broker *b, struct mail_chain *out)
 {
     if (!b->is_held)
         parcel_chain_move(out, &b->out);
+}
+
+void
+broker_take_unsaid(struct broker *b, struct mail_chain *out)
+{
+    parcel_chain_move(out, &b->out);
 }

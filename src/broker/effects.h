@@ -19,6 +19,8 @@ effect_post(struct broker *b, struct client *c, struct parcel *parcel, uint64_t 
 void effect_probe(struct broker *b, struct client *c);
 /* Closes without a word, in the connection's order. */
 void effect_close(struct broker *b, struct client *c, uint64_t tag);
+/* The same for the sender of a parcel, who is no client. */
+void effect_close_unknown(struct broker *b, const struct parcel *from, uint64_t tag);
 /* The request goes back as its reply. */
 void reply_ok(struct broker *b,
               struct client *c,

@@ -182,9 +182,30 @@ events_answer(struct broker *b, struct client *c, struct request *r)
     r->reply.shape = REPLY_MEMBERS;
     json_write_begin(&w, &r->admin->members);
     bool has_more = broker_read_events(b, &fields->events, &viewer, &w);
-    if (wants_pushes && !has_more)
+    if (wants_pushes && !has_more) {
+        const struct kept_event *last = events_newest(b->state);
+        r->reply.number = 1 + (last == NULL ? 0 : last->number);
         list_push_back(&b->listeners, &c->in_listeners);
+    }
     return 0;
+}
+
+static void
+push_to(struct broker *b, struct client *c, const struct kept_event *e)
+{
+    struct access_key key;
+    struct viewer viewer = viewer_of(b, c, &key);
+    enum sight sight = sight_of(&viewer, &e->fields);
+    struct json_writer w;
+    if (sight == SEES_NOTHING || c->phase != CLIENT_OPEN)
+        return;
+    struct push *push = mem_calloc(1, sizeof *push);
+    push->parcel.conn = c->id;
+    push->parcel.kind = PARCEL_PUSH;
+    push->event_number = e->number;
+    json_write_begin(&w, &push->event);
+    put_event(&w, e, sight);
+    effect_post(b, c, &push->parcel, batch_read_tag(b));
 }
 
 void
@@ -192,19 +213,19 @@ events_push(struct broker *b, const struct kept_event *e)
 {
     if (!events_action_is_in(e->fields.action, EVENTS_NOTICES))
         return;
-    LIST_FOREACH (node, &b->listeners) {
-        struct client *c = CONTAINER_OF(node, struct client, in_listeners);
-        struct access_key key;
-        struct viewer viewer = viewer_of(b, c, &key);
-        enum sight sight = sight_of(&viewer, &e->fields);
-        struct json_writer w;
-        if (sight == SEES_NOTHING || c->phase != CLIENT_OPEN)
-            continue;
-        struct push *push = mem_calloc(1, sizeof *push);
-        push->parcel.conn = c->id;
-        push->parcel.kind = PARCEL_PUSH;
-        json_write_begin(&w, &push->event);
-        put_event(&w, e, sight);
-        effect_post(b, c, &push->parcel, batch_open_number(b));
-    }
+    LIST_FOREACH (node, &b->listeners)
+        push_to(b, CONTAINER_OF(node, struct client, in_listeners), e);
+}
+
+/* Of those that it has missed, the newest page: the others are older than any failover. */
+void
+events_listen_again(struct broker *b, struct client *c, uint64_t last_event)
+{
+    const struct kept_event *e = events_newest(b->state);
+    if (e != NULL && e->number > last_event + PAGE_LOOKED)
+        last_event = e->number - PAGE_LOOKED;
+    for (e = events_after(b->state, last_event); e != NULL; e = events_next(e))
+        if (events_action_is_in(e->fields.action, EVENTS_NOTICES))
+            push_to(b, c, e);
+    list_push_back(&b->listeners, &c->in_listeners);
 }

@@ -79,6 +79,7 @@ write_envelope(uint8_t out[ENVELOPE_BYTES],
 void
 fanout_publish(struct broker *b,
                struct part *part,
+               const struct publish_fields *asked,
                const struct record_publish *publish,
                const struct labels *labels)
 {
@@ -101,6 +102,7 @@ fanout_publish(struct broker *b,
 
     batch_begin(b, p->fields.durability == 2);
     p->encoded = batch_add(b, part, &record);
+    receipts_note_body(b, asked, p->encoded, p->fields.body_size);
     topic_publish(b->state, q, p, subscription_waits_cb, b);
     feeders_hear(b, q, p);
     b->batches.copies += t->subscription_count;

@@ -15,6 +15,7 @@ unsigned fanout_check(const struct broker *b,
  * no room fall behind first. Those that have a consumer are left to dispatch_dirty(). */
 void fanout_publish(struct broker *b,
                     struct part *part,
+                    const struct publish_fields *asked,
                     const struct record_publish *publish,
                     const struct labels *labels);
 /* Drops the segments that archive-days and archive-max-bytes leave no place for. */

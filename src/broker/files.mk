@@ -6,6 +6,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/admin_bulk.c src/broker/admin_bulk.h \
 	src/broker/admin_read.c src/broker/admin_read.h \
 	src/broker/archive.h \
+	src/broker/attach.c \
 	src/broker/audit.c src/broker/audit.h \
 	src/broker/batch.c src/broker/batch.h \
 	src/broker/broker.c src/broker/broker.h \
@@ -29,6 +30,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/expiry.c src/broker/expiry.h \
 	src/broker/fanout.c src/broker/fanout.h \
 	src/broker/feeder.c src/broker/feeder.h \
+	src/broker/gateways.h \
 	src/broker/inside.h \
 	src/broker/lease.c src/broker/lease.h \
 	src/broker/link.c src/broker/link.h \
@@ -37,6 +39,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/part.c src/broker/part.h \
 	src/broker/pass_on.c \
 	src/broker/publish.c src/broker/publish.h \
+	src/broker/receipts.c src/broker/receipts.h \
 	src/broker/rights.c src/broker/rights.h \
 	src/broker/runner.c src/broker/runner.h \
 	src/broker/session.c src/broker/session.h \

@@ -12,7 +12,7 @@
  *
  * Invariants (broker_check()):
  *  B1 A seat has a connection or its session is saved, never both, never neither.
- *  B2 part->room has exactly the seats that have room, part->saved the saved ones.
+ *  B2 part->room has exactly the seats that have room, part->saved the saved ones that are not awaited.
  *  B3 seat->next_emit is NULL or a held message; none after it was handed to this
  *     connection yet, every one before it was, or was skipped.
  *  B4 part->delayed counts the waiting messages that are marked as delayed: those with
@@ -58,6 +58,7 @@ struct part {
     struct list polls;            /* in the order in which they came */
     uint64_t poll_count;          /* of those */
     bool is_polls_turn;           /* before those that have room */
+    bool has_copied;              /* a message was published to its copy subscribers */
     struct purge *purge;          /* or NULL */
     uint64_t purged_ms;           /* when the last one began; 0: none */
     struct uuid dead_seen;        /* expiry has looked at dead letters up to here */
@@ -90,6 +91,8 @@ struct seat {
     uint64_t assign_tag;       /* the batch of the last ASSIGN */
     bool is_replay;            /* those that were sent go again */
     bool is_resumed_here;      /* the id before is not accepted in this term */
+    bool has_no_time; /* saved, and not to be resumed: it ends as soon as it can */
+    bool is_awaited;  /* but not yet (broker_await_gateways()): it is in no tree */
     /* Of a link (broker/link.h); else 0. */
     bool is_taking;
     uint64_t turn;
@@ -112,6 +115,9 @@ struct client {
     struct list_node in_copy;
     struct list_node in_listeners;
     uint64_t id;
+    uint16_t origin;
+    uint32_t kept_from; /* in kept: what is before it is no longer needed */
+    struct bytes kept;  /* answers that have no receipt (broker/receipts.h) */
     struct part *part;
     struct seat *seat;     /* a distribute subscriber's */
     struct request *login; /* VERIFYING */
@@ -138,8 +144,10 @@ struct broker {
     struct map clients;
     struct client *last_client; /* the last one looked up, or NULL */
     struct map polls;
-    struct list verify; /* connections whose password nobody checks yet */
-    struct list dirty;  /* parts */
+    struct origin origins[BROKER_ORIGINS];
+    uint16_t last_origin; /* goes on over terms */
+    struct list verify;   /* connections whose password nobody checks yet */
+    struct list dirty;    /* parts */
     struct heap timers;
     struct list listeners; /* clients that notices are pushed to */
     struct actor actor;    /* broker/audit.h */

@@ -80,17 +80,18 @@ link_attach(struct broker *b, struct request *login)
         reply_refuse(b, NULL, login, code, batch_read_tag(b));
         return;
     }
-    struct client *c = client_new(b, part, login);
+    struct client *c = client_log_in(b, part, login);
     if (c->role == ROLE_SUBSCRIBER) {
         session_begin(b, c, (uint32_t)session_most_capacity(part->queue));
         c->seat->is_taking = login->login->link.is_taking;
         c->seat->turn = ++part->turns;
+        login->reply.id = c->seat->session->id;
     }
     login->reply.number = part->queue->settings[SETTING_MAX_MESSAGE_BYTES];
     reply_ok(b, c, login, REPLY_STATUS, batch_read_tag(b));
 }
 
-/* Credit is in no record: it ends with the term, as the link does. */
+/* Credit is in no record: the next leader is told it by the gateway. */
 void
 link_credit(struct broker *b, struct client *c, struct request *r)
 {

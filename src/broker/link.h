@@ -5,8 +5,8 @@
  *
  *   - It is given messages while it has credit, and settling gives it none back.
  *   - Links take turns, behind the sessions that have room.
- *   - It is never resumed. When it detaches, its connection ends or the leader changes,
- *     all that it holds goes back.
+ *   - It is never resumed. When it detaches, its connection ends, or it is not attached
+ *     to the next leader, all that it holds goes back.
  *   - One that is taking holds nothing: a message is gone before it leaves. Until it is
  *     sent it counts in the memory of its queue all the same. */
 #ifndef HF_BROKER_LINK_H

@@ -4,7 +4,6 @@
  * that resume the same one the first wins. */
 #include "broker/login.h"
 
-#include "base/mem.h"
 #include "broker/client.h"
 #include "broker/dispatch.h"
 #include "broker/effects.h"
@@ -17,20 +16,10 @@
 #include <assert.h>
 #include <string.h>
 
-static void
-close_unknown(struct broker *b, struct request *r)
-{
-    struct parcel *parcel = mem_calloc(1, sizeof *parcel);
-    parcel->conn = r->parcel.conn;
-    parcel->kind = PARCEL_CLOSE;
-    effect_post(b, NULL, parcel, TAG_NONE);
-    parcel_free(&r->parcel);
-}
-
 void
 login_handle(struct broker *b, struct request *r)
 {
-    struct client *known = client_find(b, r->parcel.conn);
+    struct client *known = client_find(b, r->parcel.origin, r->parcel.conn);
     const struct queue *q = state_queue(b->state, r->login->queue);
     if (known != NULL) {
         /* A second login; the network thread never lets one through. */
@@ -47,13 +36,14 @@ login_handle(struct broker *b, struct request *r)
         reply_refuse(b, NULL, r, r->code, TAG_NONE);
         return;
     }
-    if (q == NULL) {
-        close_unknown(b, r);
+    if (q == NULL || parcel_connection(r->parcel.conn) != r->parcel.conn) {
+        effect_close_unknown(b, &r->parcel, TAG_NONE);
+        parcel_free(&r->parcel);
         return;
     }
-    struct client *c = client_new(b, part_of(q), r);
+    struct client *c = client_log_in(b, part_of(q), r);
     if (rights_take_key(b, c, r->login))
-        broker_verified(b, c->id, true);
+        broker_verified(b, client_verify_number(c), true);
 }
 
 /* The connection is forgotten; its CLOSED will find nobody. */
@@ -125,7 +115,10 @@ open_subscriber(struct broker *b, struct client *c, struct request *r)
 static void
 open_client(struct broker *b, struct client *c, struct request *r)
 {
+    struct deciding outer = receipts_begin(b, &r->parcel, false);
     client_open(c);
+    if (c->key_login == NULL)
+        r->login->ticket.login_mark = rights_mark(&c->part->queue->logins[c->role]);
     if (c->role == ROLE_SUBSCRIBER && c->type == QUEUE_DISTRIBUTE) {
         open_subscriber(b, c, r);
     } else if (c->role == ROLE_PUBLISHER && r->login->publish.body != NULL) {
@@ -134,6 +127,7 @@ open_client(struct broker *b, struct client *c, struct request *r)
     } else {
         reply_ok(b, c, r, REPLY_STATUS, batch_read_tag(b));
     }
+    receipts_end(b, outer);
 }
 
 /* The login of a connection whose password was waited for, now the caller's; NULL when
@@ -141,8 +135,8 @@ open_client(struct broker *b, struct client *c, struct request *r)
 static struct request *
 take_login(struct broker *b, uint64_t conn, struct client **ret_client)
 {
-    struct client *c = b->is_leading ? client_find(b, conn) : NULL;
-    if (c == NULL || c->phase != CLIENT_VERIFYING)
+    struct client *c = client_find_verifying(b, conn);
+    if (c == NULL)
         return NULL;
     struct request *r = c->login;
     c->login = NULL;

@@ -31,8 +31,8 @@ compare_saved(const struct tree_node *a, const struct tree_node *b)
 {
     const struct session *x = CONTAINER_OF(a, struct seat, in_saved)->session;
     const struct session *y = CONTAINER_OF(b, struct seat, in_saved)->session;
-    if (x->is_link != y->is_link)
-        return x->is_link ? -1 : 1;
+    if (seat_of(x)->has_no_time != seat_of(y)->has_no_time)
+        return seat_of(x)->has_no_time ? -1 : 1;
     if (x->saved_ms != y->saved_ms)
         return x->saved_ms < y->saved_ms ? -1 : 1;
     return (x->number > y->number) - (x->number < y->number);

@@ -78,6 +78,7 @@ broker_pass_on(struct broker *b)
 {
     struct passing passing = {.b = b, .room_bytes = LIMIT_PASS_ON_BYTES};
     assert(b->is_leading);
+    receipts_write_kept(b);
     LIST_FOREACH (node, &b->state->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->counts.messages > q->counts.durable)

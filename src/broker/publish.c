@@ -76,14 +76,14 @@ publish_check(const struct broker *b,
     return b->is_full && publish->fields.durability > 0 ? FAILURE_NO_ROOM : 0;
 }
 
-static void
+static struct slice
 add_record(struct broker *b, struct part *part, const struct record_publish *publish)
 {
     struct record record;
     record.type = RECORD_PUBLISH;
     record.queue = part->queue->number;
     record.publish = *publish;
-    batch_add(b, part, &record);
+    return batch_add(b, part, &record);
 }
 
 /* What the id of a message of durability 0 rests on. */
@@ -126,7 +126,7 @@ publish_message(struct broker *b,
     q->totals.received++;
     q->totals.received_bytes += body_size;
     if (q->topic != NULL) {
-        fanout_publish(b, part, &record, &labels);
+        fanout_publish(b, part, publish, &record, &labels);
         blob_put(body);
         *ret_tag = batch_open_number(b);
         return record.id;
@@ -135,7 +135,7 @@ publish_message(struct broker *b,
     if (f->durability > 0) {
         batch_begin(b, f->durability == 2);
         m = queue_publish(b->state, q, &record, body);
-        add_record(b, part, &record);
+        receipts_note_body(b, publish, add_record(b, part, &record), body_size);
         *ret_tag = batch_open_number(b);
     } else {
         m = queue_publish(b->state, q, &record, body);

@@ -53,6 +53,12 @@ rights_of(const struct broker *b, const struct client *c, struct access_key *ret
                         &(struct record_access){.id = key->id, .rules = key->rules});
 }
 
+uint64_t
+rights_mark(const struct login_secret *login)
+{
+    return get_u64(login->salt) | 1;
+}
+
 void
 rights_actor(const struct client *c, struct actor *ret_actor)
 {

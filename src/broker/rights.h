@@ -9,6 +9,7 @@
 
 struct broker;
 struct client;
+struct login_secret;
 
 /* Whether a login is an administrator's with the id and a secret of an access key; the
  * client then keeps both. */
@@ -19,6 +20,8 @@ bool rights_take_key(const struct broker *b,
  * id. */
 void
 rights_of(const struct broker *b, const struct client *c, struct access_key *ret_key);
+/* Tells a login from the one before and after it; never 0. */
+uint64_t rights_mark(const struct login_secret *login);
 /* Who it is, for the audit log. */
 void rights_actor(const struct client *c, struct actor *ret_actor);
 /* One of them is enough. */

@@ -28,6 +28,7 @@ seat_new_saved(struct part *part, struct session *x)
 {
     assert(x->is_saved); /* the EPOCH record saved or ended every session */
     struct seat *seat = seat_new(part, x);
+    seat->has_no_time = x->is_link || (x->held_count == 0 && !x->has_received);
     tree_insert(&part->saved, &seat->in_saved);
 }
 
@@ -61,7 +62,7 @@ session_begin(struct broker *b, struct client *c, uint32_t capacity)
 uint64_t
 session_deadline_ms(const struct session *x)
 {
-    if (x->is_link)
+    if (x->is_link || (seat_of(x) != NULL && seat_of(x)->has_no_time))
         return x->saved_ms;
     return x->saved_ms + 1000 * x->queue->settings[SETTING_SAVED_SESSION_TIMEOUT_SECS];
 }
@@ -130,6 +131,41 @@ session_continue(struct broker *b,
         first == NULL ? NULL : CONTAINER_OF(first, struct message, in_held);
     LIST_FOREACH (node, &x->held)
         CONTAINER_OF(node, struct message, in_held)->sent_mark = 0;
+}
+
+void
+session_attach(struct broker *b, struct client *c, struct seat *seat)
+{
+    struct record_session fields = {.session = seat->session->number};
+    assert(seat->client == NULL);
+    if (tree_is_linked(&seat->in_saved))
+        tree_remove(&seat->part->saved, &seat->in_saved);
+    sessions_schedule(b, seat->part);
+    batch_begin(b, false);
+    session_connect(b->state, seat->session);
+    batch_add_session(b, seat->part, RECORD_SESSION_ATTACH, &fields);
+    seat->assign_tag = batch_open_number(b);
+    seat->has_no_time = seat->is_awaited = false;
+    seat->is_resumed_here = true; /* its client has the id */
+    seat->client = c;
+    c->seat = seat;
+}
+
+void
+sessions_await(struct broker *b, struct part *part, bool is_awaiting)
+{
+    for (struct tree_node *n = tree_first(&part->queue->line); n != NULL;
+         n = tree_next(n)) {
+        struct seat *seat = seat_of(CONTAINER_OF(n, struct session, in_line));
+        if (!seat->has_no_time || seat->is_awaited == is_awaiting)
+            continue;
+        seat->is_awaited = is_awaiting;
+        if (is_awaiting)
+            tree_remove(&part->saved, &seat->in_saved);
+        else
+            tree_insert(&part->saved, &seat->in_saved);
+    }
+    sessions_schedule(b, part);
 }
 
 /* Out of the line of those with room, and away from its connection. */
@@ -244,6 +280,7 @@ seat_save(struct broker *b, struct seat *seat)
     session_save(b->state, seat->session, stamp_ms);
     struct record_session fields = {.session = seat->session->number};
     batch_add_session(b, seat->part, RECORD_SESSION_SAVE, &fields);
+    seat->has_no_time = seat->session->is_link;
     tree_insert(&seat->part->saved, &seat->in_saved);
     sessions_schedule(b, seat->part);
 }

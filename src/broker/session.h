@@ -38,6 +38,10 @@ void session_continue(struct broker *b,
                       struct seat *seat,
                       uint32_t capacity,
                       bool is_replay);
+/* The same for the connection that it had under the leader before; it keeps its id. */
+void session_attach(struct broker *b, struct client *c, struct seat *seat);
+/* broker_await_gateways(), of one queue. */
+void sessions_await(struct broker *b, struct part *part, bool is_awaiting);
 /* The connection's session ends: what it held goes to others. */
 void session_logout(struct broker *b, struct client *c);
 /* The same for a link. Thousands may end with one connection: beyond a turn's share they

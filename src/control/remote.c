@@ -231,6 +231,7 @@ done_cb(void *ctx, struct command *command)
     if (r->reply.code == FAILURE_UNKNOWN) {
         parcel = mem_calloc(1, sizeof *parcel);
         parcel->conn = r->parcel.conn;
+        parcel->origin = r->parcel.origin;
         parcel->kind = PARCEL_CLOSE;
         parcel_free(&r->parcel);
     }
@@ -242,7 +243,8 @@ bool
 remote_take(struct node *n, struct parcel *parcel, remote_send_cb *send_cb)
 {
     struct request *r = CONTAINER_OF(parcel, struct request, parcel);
-    if (parcel->kind != PARCEL_ADMIN || r->admin->remote.caller == NULL)
+    if (parcel->kind != PARCEL_ADMIN || r->admin->remote.caller == NULL ||
+        r->admin->remote.result != NULL)
         return false;
     struct asked *asked = mem_alloc(sizeof *asked);
     *asked = (struct asked){r, send_cb};

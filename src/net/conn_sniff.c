@@ -190,7 +190,7 @@ void
 conn_sniff(struct conn *c)
 {
     int first = c->rest.size > 0 ? c->rest.data[0] : peek(c);
-    if (first == '\r' && c->relay == 0) {
+    if (first == '\r' && c->relay == 0 && !c->worker->route.target.has_gateways) {
         read_proxy_header(c);
         if (c->relay == 0)
             return; /* not whole yet, or dropped */

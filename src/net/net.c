@@ -223,6 +223,7 @@ static bool
 is_same_target(const struct net_target *a, const struct net_target *b)
 {
     return a->route == b->route && a->leader == b->leader &&
+           a->has_gateways == b->has_gateways &&
            (a->route != NET_RELAY ||
             (strcmp(a->address, b->address) == 0 &&
              memcmp(a->relay_key, b->relay_key, sizeof(a->relay_key)) == 0));

@@ -2,8 +2,8 @@
  *
  * A thread owns its connections: accept, TLS, requests to the core, parcels from the
  * core, back-pressure, close. What is spoken on them is for protocols to know
- * (wire/protocol.h). On a node that does not lead the same threads relay bytes to the
- * leader without looking at them. All calls are for the core thread, none blocks. See
+ * (wire/protocol.h). In a cluster without gateways, the same threads of a follower relay
+ * bytes to the leader without looking at them. All calls are for the core thread, none blocks. See
  * src/net/README.md for the states of a connection. */
 #ifndef HF_NET_NET_H
 #define HF_NET_NET_H
@@ -28,7 +28,7 @@ struct net_queue {
 
 enum net_route {
     NET_WAIT,  /* no leader known: new connections wait up to LIMIT_RELAY_WAIT_MS */
-    NET_SERVE, /* this node leads and is ready */
+    NET_SERVE, /* this node leads, or has a way to the leader */
     NET_RELAY, /* to the leader */
 };
 
@@ -37,6 +37,8 @@ struct net_target {
     uint64_t leader;       /* node id; NET_WAIT: or 0, nobody knows */
     char address[128];     /* its client listener, host:port */
     uint8_t relay_key[32]; /* its key */
+    /* Every node serves its own clients: they stay whatever the route, and none is relayed. */
+    bool has_gateways;
 };
 
 /* What clients may have in memory, on all threads together. */
@@ -92,7 +94,7 @@ uint16_t net_port(const struct net *n, size_t index);
  * an old value. */
 void net_set_queue(struct net *n, const struct net_queue *queue);
 void net_remove_queue(struct net *n, uint32_t number);
-/* Another route: served clients are closed without a reply when it is no longer
+/* Another route. Without gateways, served clients are closed without a reply when it is no longer
  * NET_SERVE; relays are closed when another node leads, or nobody does for a while. */
 void net_set_route(struct net *n, const struct net_target *target);
 /* The link to another node is lost. If the node is gone, so are the clients that it

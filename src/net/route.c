@@ -251,7 +251,7 @@ route_set(struct worker *w, const struct net_target *target)
     r->target.address[sizeof(r->target.address) - 1] = '\0';
     r->generation++;
     set_addresses(r);
-    if (old == NET_SERVE && target->route != NET_SERVE)
+    if (old == NET_SERVE && target->route != NET_SERVE && !target->has_gateways)
         conn_drop_leaders(w);
     look_after_relays(w, target);
     if (target->route == NET_SERVE)

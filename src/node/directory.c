@@ -68,7 +68,6 @@ directory_sync(struct node *n)
 void
 directory_count_traffic(struct node *n, uint64_t now_ms)
 {
-    struct broker *b = replica_broker(n->replica);
     if (now_ms < n->traffic_at_ms)
         return;
     n->traffic_at_ms = now_ms + TRAFFIC_MS;
@@ -84,9 +83,8 @@ directory_count_traffic(struct node *n, uint64_t now_ms)
         uint64_t received = 0;
         if (net_get_traffic(n->net, row->number, &sent, &received) != ST_OK)
             continue;
-        if (broker_is_leading(b))
-            broker_add_usage(b, row->number, sent - row->sent,
-                             received - row->received);
+        replica_add_usage(n->replica, row->number, sent - row->sent,
+                          received - row->received);
         row->sent = sent;
         row->received = received;
     }

@@ -178,7 +178,7 @@ metrics_take(struct node *n)
     m->is_memory_short = n->is_memory_short;
     m->watch = n->watch;
     rlog_get_members(replica_rlog(n->replica), &m->members);
-    m->is_relaying = n->route.route == NET_RELAY;
+    m->takes_clients = n->route.route != NET_WAIT;
     m->is_stopping = n->stop_until_ms != 0;
     m->membership = node_membership(n);
     m->client_certificate_s = (int64_t)net_certificate_expires_secs(n->net);
@@ -227,7 +227,8 @@ metrics_not_ready(const struct metrics *m)
         return "this node leads, and has not heard from a majority of late";
     if (log->role == RLOG_LEADER && !m->replica.is_serving)
         return "this node leads, and is about to serve";
-    if (log->role != RLOG_LEADER && !m->is_relaying)
-        return "the leader's address is not known yet";
+    if (log->role != RLOG_LEADER && !m->takes_clients)
+        return "the leader does not answer this node yet, or this node has not caught "
+               "up";
     return NULL;
 }

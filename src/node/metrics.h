@@ -91,7 +91,7 @@ struct metrics {
     bool is_memory_short;
     struct watch watch;
     struct rlog_members members;
-    bool is_relaying;
+    bool takes_clients;
     bool is_stopping;
     const char *membership;       /* node_membership(); a literal */
     int64_t client_certificate_s; /* UNIX time at which it ends */
@@ -119,6 +119,7 @@ void metrics_text(const struct metrics *m,
 /* Parts of it. */
 void metrics_put_topics(struct prom *p, const struct metrics *m);
 void metrics_put_archives(struct prom *p, const struct metrics *m);
+void metrics_put_gateway(struct prom *p, const struct metrics *m);
 /* The document of /status. */
 void metrics_json(const struct metrics *m, struct bytes *out);
 

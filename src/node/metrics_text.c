@@ -120,6 +120,7 @@ put_net(struct prom *p, const struct metrics *m)
     prom_single(p, "holdfast_slow_clients_dropped_total", PROM_COUNTER,
                 "Connections dropped because they read too slowly.",
                 net->dropped_slow_total);
+    metrics_put_gateway(p, m);
     put_closes(p, net);
     put_refusals(p, m);
 }

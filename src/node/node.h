@@ -62,7 +62,8 @@ struct node {
     struct mailbox box;
     struct mail *mail; /* taken out of the box, not yet handled */
     struct net_target route;
-    uint64_t members_stamp; /* of those that cluster knows */
+    enum replica_welcome welcome; /* that it was made of */
+    uint64_t members_stamp;       /* of those that cluster knows */
     uint64_t members_committed;
     uint64_t
         members_at_ms; /* when the others' refusals and levels are looked at next */

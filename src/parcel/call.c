@@ -16,10 +16,10 @@ struct call_with_lists {
     struct call_result results[CALL_ENTRIES];
 };
 
+/* all may be NULL. */
 static struct call *
-new_with_lists(void)
+point_to_lists(struct call_with_lists *all)
 {
-    struct call_with_lists *all = mem_try_calloc(1, sizeof *all);
     if (all == NULL)
         return NULL;
     all->call.handles = all->handles;
@@ -35,7 +35,9 @@ call_new(enum call_verb verb, uint64_t conn, struct slice queue, uint8_t entries
     assert(queue.size <= CALL_NAME_BYTES);
     assert(entries <= CALL_ENTRIES);
     struct call *call =
-        verb == CALL_RECEIVE ? mem_try_calloc(1, sizeof *call) : new_with_lists();
+        verb == CALL_RECEIVE
+            ? mem_try_calloc(1, sizeof *call)
+            : point_to_lists(mem_try_calloc(1, sizeof(struct call_with_lists)));
     if (call == NULL)
         return NULL;
     call->parcel.kind = PARCEL_CALL;
@@ -61,19 +63,45 @@ call_set_actor(struct call *call, const struct access_key *key, enum actor_via v
         actor_set(&call->actor, ACTOR_KEY, via, slice_of(key->id, key->id_size));
 }
 
+struct call *
+call_copy(const struct call *from)
+{
+    struct call *call =
+        from->results == NULL
+            ? mem_copy(from, sizeof *from)
+            : point_to_lists(mem_copy(from, sizeof(struct call_with_lists)));
+    if (from->viewer != NULL)
+        call->viewer = mem_copy(from->viewer, sizeof *from->viewer);
+    if (from->send != NULL)
+        call->send = mem_copy(from->send, from->entries * sizeof *from->send);
+    for (unsigned i = 0; call->send != NULL && i < call->entries; i++)
+        (void)blob_get(call->send[i].publish.body);
+    return call;
+}
+
+void
+call_clear_answer(struct call *call)
+{
+    for (uint32_t i = 0; call->messages != NULL && i < call->message_count; i++)
+        blob_put(call->messages[i].body);
+    mem_free(call->messages);
+    mem_free(call->info);
+    mem_free(call->runs);
+    bytes_fini(&call->names);
+    call->messages = NULL;
+    call->info = NULL;
+    call->runs = NULL;
+    call->message_count = call->run_count = 0;
+}
+
 void
 call_fini(struct call *call)
 {
     for (unsigned i = 0; call->send != NULL && i < call->entries; i++)
         blob_put(call->send[i].publish.body);
-    for (uint32_t i = 0; call->messages != NULL && i < call->message_count; i++)
-        blob_put(call->messages[i].body);
     mem_free(call->send);
     mem_free_secret(call->viewer);
-    mem_free(call->messages);
-    mem_free(call->info);
-    mem_free(call->runs);
-    bytes_fini(&call->names);
+    call_clear_answer(call);
 }
 
 size_t

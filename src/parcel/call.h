@@ -2,7 +2,7 @@
  * request: the pull API's protocols, and administration from afar.
  *
  * A call goes to the core as a parcel and comes back as the same parcel, with its reply
- * filled in, exactly once; when the term ends before, its connection is closed instead.
+ * filled in, exactly once, or its connection is closed instead (gateway/gateway.h).
  * Who may make it was checked where it was made (parcel/access.h). The core knows no
  * protocol; where protocols want different things, the call says so (enum call_flag).
  *
@@ -187,7 +187,10 @@ struct call *call_new(enum call_verb verb,
 /* Says who has signed it. call may be NULL. */
 void
 call_set_actor(struct call *call, const struct access_key *key, enum actor_via via);
-/* The same but for the call itself: parcel_free() calls it. */
+/* For parcel_copy() and parcel_clear_answer(). */
+struct call *call_copy(const struct call *from) MUST_USE;
+void call_clear_answer(struct call *call);
+/* Frees all but the call itself: parcel_free() calls it. */
 void call_fini(struct call *call);
 /* The size of the messages that it has received, or peeked at. */
 size_t call_received_bytes(const struct call *call);

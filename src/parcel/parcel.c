@@ -93,32 +93,83 @@ reason_new(struct slice text)
 }
 
 static void
+share(struct blob *blob)
+{
+    if (blob != NULL)
+        (void)blob_get(blob);
+}
+
+struct parcel *
+parcel_copy(const struct parcel *asked)
+{
+    if (asked->kind == PARCEL_CALL)
+        return &call_copy((const struct call *)(const void *)asked)->parcel;
+    const struct request *from = (const struct request *)(const void *)asked;
+    struct request *r = mem_copy(from, sizeof *from + from->context_size);
+    if (asked->kind == PARCEL_LOGIN) {
+        r->login = mem_copy(from->login, sizeof *r->login);
+        share(r->login->publish.body);
+    } else if (asked->kind == PARCEL_ADMIN) {
+        r->admin = mem_copy(from->admin, sizeof *r->admin);
+        share(r->admin->publish.body);
+        share(r->admin->remote.request);
+    } else if (asked->kind == PARCEL_PUBLISH) {
+        share(r->publish.body);
+    } else if (asked->kind == PARCEL_SETTLE) {
+        share(r->settle.reason);
+    }
+    return &r->parcel;
+}
+
+/* Only administrators are told what needs memory. */
+static void
+clear_reply(struct request *r)
+{
+    struct reply *reply = &r->reply;
+    for (uint32_t i = 0; reply->is_detailed && i < reply->row_count; i++)
+        blob_put(reply->rows[i].dead_text);
+    if (reply->shape == REPLY_MESSAGE && reply->rows != NULL)
+        blob_put(reply->rows->body);
+    mem_free(reply->rows);
+    mem_free(reply->history);
+    mem_free(reply->config);
+    mem_free(reply->story);
+    *reply = (struct reply){.code = 0};
+    if (r->parcel.kind != PARCEL_ADMIN || r->admin == NULL)
+        return;
+    bytes_fini(&r->admin->members);
+    blob_put_secret(r->admin->remote.result);
+    blob_put_secret(r->admin->remote.text);
+    r->admin->remote.result = r->admin->remote.text = NULL;
+}
+
+void
+parcel_clear_answer(struct parcel *asked)
+{
+    if (asked->kind == PARCEL_CALL)
+        call_clear_answer((struct call *)(void *)asked);
+    else if (asked->kind == PARCEL_ADMIN)
+        clear_reply((struct request *)(void *)asked);
+}
+
+static void
 free_request(struct request *r)
 {
+    if (r->parcel.kind == PARCEL_ADMIN || r->reply.shape > REPLY_LOGOUT)
+        clear_reply(r);
     if (r->parcel.kind == PARCEL_LOGIN && r->login != NULL) {
         blob_put(r->login->publish.body);
         mem_free_secret(r->login);
     } else if (r->parcel.kind == PARCEL_ADMIN && r->admin != NULL) {
         blob_put(r->admin->publish.body);
-        bytes_fini(&r->admin->members);
         blob_put(r->admin->remote.request);
         mem_free(r->admin->remote.caller);
-        blob_put_secret(r->admin->remote.result);
-        blob_put_secret(r->admin->remote.text);
         mem_free(r->admin);
     } else if (r->parcel.kind == PARCEL_PUBLISH) {
         blob_put(r->publish.body);
     } else if (r->parcel.kind == PARCEL_SETTLE) {
         blob_put(r->settle.reason);
     }
-    for (uint32_t i = 0; r->reply.is_detailed && i < r->reply.row_count; i++)
-        blob_put(r->reply.rows[i].dead_text);
-    if (r->reply.shape == REPLY_MESSAGE && r->reply.rows != NULL)
-        blob_put(r->reply.rows->body);
-    mem_free(r->reply.rows);
-    mem_free(r->reply.history);
-    mem_free(r->reply.config);
-    mem_free(r->reply.story);
     mem_free(r);
 }
 
@@ -144,6 +195,9 @@ parcel_free(struct parcel *parcel)
     case PARCEL_INQUIRY:
         bytes_fini(&((struct inquiry *)(void *)parcel)->text);
         bytes_fini(&((struct inquiry *)(void *)parcel)->answer);
+        mem_free_secret(parcel);
+        break;
+    case PARCEL_ATTACH:
         mem_free_secret(parcel);
         break;
     case PARCEL_DELIVERY:

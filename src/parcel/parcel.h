@@ -6,7 +6,8 @@
  * its reply filled in, and deliveries, notices, pushes and closes. Whoever takes a
  * parcel out of a mailbox owns it and frees it with parcel_free().
  *
- * A client is named by a number that a node never uses twice. */
+ * A client is named by a number that its node never uses twice, and at the leader also by
+ * its origin. The numbers of the kinds are on the wire and in the log (parcel/item.h). */
 #ifndef HF_PARCEL_PARCEL_H
 #define HF_PARCEL_PARCEL_H
 
@@ -43,13 +44,26 @@ enum parcel_kind {
     PARCEL_DRAINED,  /* struct drained: a link was given all that there is */
     PARCEL_PROBE,    /* struct parcel alone: a client that does not answer is closed */
     PARCEL_CLOSE,    /* struct parcel alone: close without a word and without a code */
+    /* a node's gateway to the leader */
+    PARCEL_ATTACH, /* struct attach (parcel/attach.h) */
 };
+
+/* A request or a call: it is answered exactly once. */
+static inline bool
+parcel_is_asked(enum parcel_kind kind)
+{
+    return kind <= PARCEL_CALL;
+}
 
 struct parcel {
     struct mail mail;          /* first: a mail is a parcel */
     struct list_node in_queue; /* owner's use while it waits (broker) */
     uint64_t conn;             /* the client's number */
-    enum parcel_kind kind;
+    enum parcel_kind kind : 8;
+    uint16_t origin; /* at the leader: by which gateway it came (broker/gateways.h) */
+    /* Of what is asked: its gateway counts them. Of a delivery that is taken: the how
+     * manyth of its client it is. */
+    uint32_t number;
 };
 
 /* A client's number: below PARCEL_CLIENT_SHIFT that of its connection, above it which
@@ -254,6 +268,13 @@ struct link_fields {
     struct access_verdict verdict;
 };
 
+/* What a client that has logged in is known by when it is attached to the next leader. */
+struct ticket {
+    uint32_t queue;
+    uint64_t
+        login_mark; /* of its queue's password; 0: it is a link, or has an access key */
+};
+
 struct login_fields {
     struct link_fields link;            /* then only role counts beside it */
     uint32_t queue;                     /* queue number, known from the host name */
@@ -271,6 +292,7 @@ struct login_fields {
     struct uuid session;
     bool replay;
     struct publish_fields publish; /* publish in the login: body not NULL */
+    struct ticket ticket;          /* of the reply */
 };
 
 enum reply_shape {
@@ -313,11 +335,13 @@ struct reply {
     uint16_t code; /* 0: success, and shape counts; else of parcel/failure.h */
     enum reply_shape shape;
     enum after_reply after;
-    struct uuid id;          /* REPLY_ID, REPLY_SESSION, REPLY_MESSAGE */
-    uint64_t number;         /* subscribers; a link's login: max-message-bytes;
+    struct uuid id;  /* REPLY_ID, REPLY_MESSAGE; a subscriber's login: its session */
+    uint64_t number; /* subscribers; a link's login: max-message-bytes; of
+                        notices, when it listens from now on: the last one's, and 1;
                         FAILURE_NO_DATA: ms of the first data; _FLAG, _COUNT: not 0
                         when the field was there, but wrong (set when parsed) */
-    enum setting_id setting; /* FAILURE_SETTING, FAILURE_READ_ONLY */
+    /* FAILURE_SETTING, FAILURE_READ_ONLY; SETTING_COUNT: messages-memory-used */
+    enum setting_id setting;
     uint64_t live[STATS_COLUMNS];
     uint32_t row_count; /* of rows or history: malloc'ed, freed with the request */
     struct message_view *rows; /* REPLY_LIST; REPLY_MESSAGE: one */
@@ -341,6 +365,8 @@ struct request {
     uint16_t context_size;
     uint32_t charged_bytes;  /* network thread's own accounts: of what was read, */
     uint32_t expected_bytes; /* and of the reply to come */
+    uint32_t
+        back; /* its client's oldest unanswered request has parcel.number less this */
     /* filled by parse, used by kind */
     union {
         struct login_fields *login; /* malloc'ed: it is large and rare */
@@ -374,15 +400,18 @@ struct signal {
     uint64_t bytes_sent;
 };
 
+#define DELIVERY_EXTRA_BYTES 128
+
 struct delivery {
     struct parcel parcel;
     struct uuid id;
     bool has_id;       /* false: a copy queue's message */
     bool has_death;    /* it begins a struct dead_delivery */
+    bool is_taken;     /* its queue does not have it any more */
     struct blob *body; /* a reference; as in struct message */
     struct message_fields fields;
     uint32_t deliveries; /* with this one; 0: the client is not told */
-    /* What the account of unsent bytes is charged: the blob's size + 128. The network
+    /* What the account of unsent bytes is charged: the blob's size + DELIVERY_EXTRA_BYTES. The network
      * thread reports the same number as sent when the frame is handed to TLS. */
     uint32_t charge_bytes;
 };
@@ -416,8 +445,13 @@ struct push {
     struct parcel parcel;
     uint64_t live[STATS_COLUMNS];
     struct bytes event; /* not empty: a notice as a JSON object, instead */
+    uint64_t event_number;
 };
 
+/* Another request or call that asks the same, and shares its bodies. It has no answer yet. */
+struct parcel *parcel_copy(const struct parcel *asked) MUST_USE;
+/* Frees what its answer owns, so that it can be given another. */
+void parcel_clear_answer(struct parcel *asked);
 /* Frees any parcel with all it owns; wipes passwords. NULL is fine. Any thread. */
 void parcel_free(struct parcel *parcel);
 /* Frees all parcels of a chain, and leaves it empty. */

@@ -172,7 +172,9 @@ epoch_session(struct state *s, struct session *x, uint64_t now_ms)
     };
     if (x->has_prev && x->is_prev_forgotten)
         session_link_prev(x);
-    if (x->is_saved || holds_durable(x) || (x->has_received && has_room))
+    /* From HF_LEVEL_STAY on its connection may live on; the leader ends it if not. */
+    if (s->level >= HF_LEVEL_STAY || x->is_saved || holds_durable(x) ||
+        (x->has_received && has_room))
         session_save(s, x, now_ms);
     else
         session_end(s, x, &how);

@@ -204,6 +204,8 @@ apply_session(struct state *s,
         session_set_capacity(s, x, fields->capacity);
     } else if (type == RECORD_SESSION_SAVE) {
         session_save(s, x, now_ms);
+    } else if (type == RECORD_SESSION_ATTACH) {
+        session_connect(s, x);
     } else if (type == RECORD_SESSION_END) {
         session_end(s, x, &how);
     } else if (type == RECORD_SESSION_CLOSE) {
@@ -254,6 +256,7 @@ apply_in_queue(struct state *s,
     case RECORD_SESSION_END:
     case RECORD_SESSION_RECEIVED:
     case RECORD_SESSION_CLOSE:
+    case RECORD_SESSION_ATTACH:
         apply_session(s, q, record, now_ms);
         break;
     case RECORD_LEASE:
@@ -300,6 +303,7 @@ apply_in_queue(struct state *s,
     case RECORD_EPOCH:
     case RECORD_LEVEL:
     case RECORD_EVENT:
+    case RECORD_RECEIPTS:
     case RECORD_ACCESS_SET:
     case RECORD_ACCESS_DELETE:
     case RECORD_QUEUE_CREATE:
@@ -336,6 +340,11 @@ state_inherit(struct state *s)
 void
 state_apply_record(struct state *s, const struct record *record, uint64_t stamp_ms)
 {
+    if (record->type == RECORD_RECEIPTS) {
+        if (s->receipts_cb != NULL)
+            s->receipts_cb(s->receipts_ctx, &record->receipts);
+        return;
+    }
     if (s->has_passed_on && !is_passing_on(s, record)) {
         state_drop_volatile(s);
         s->has_passed_on = false;

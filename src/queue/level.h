@@ -15,9 +15,10 @@
  * 4: settings and newer fields of messages as pairs of number and value.
  * 5: leases, and all else that the pull API needs.
  * 6: runs; links, and all else that AMQP needs.
- * 7: topics, subscriptions, replays, the audit log. */
+ * 7: topics, subscriptions, replays, the audit log.
+ * 8: receipts, and sessions that go on under the next leader: every node serves its clients. */
 #define HF_LEVEL_FIRST 1
-#define HF_LEVEL_NOW   7 /* the highest that this program knows */
+#define HF_LEVEL_NOW   8 /* the highest that this program knows */
 
 #define HF_LEVEL_SWEEPS      2
 #define HF_LEVEL_TRAILS      2
@@ -27,6 +28,7 @@
 #define HF_LEVEL_RUNS        6
 #define HF_LEVEL_LINKS       6
 #define HF_LEVEL_TOPICS      7
+#define HF_LEVEL_STAY        8
 
 /* What programs that know no higher level can keep. */
 #define LEVEL_QUEUES(level)     ((level) < HF_LEVEL_PULL ? 1024u : LIMIT_QUEUES)

@@ -206,6 +206,10 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
     case RECORD_EVENT:
         events_encode(out, &record->event);
         break;
+    case RECORD_RECEIPTS:
+        bytes_put_u64(out, record->receipts.gateway);
+        bytes_put_slice(out, record->receipts.items);
+        break;
     case RECORD_ACCESS_SET:
         access_encode(out, &record->access);
         break;
@@ -241,6 +245,7 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
     case RECORD_SESSION_END:
     case RECORD_SESSION_RECEIVED:
     case RECORD_SESSION_CLOSE:
+    case RECORD_SESSION_ATTACH:
         put_session(out, record->type, &record->session);
         break;
     case RECORD_LINK_OPEN:

@@ -35,6 +35,7 @@ struct record {
         uint32_t count;  /* DEDUPS_FORGET, TOPIC_TRIM */
         struct record_access access;
         struct record_event event;
+        struct record_receipts receipts;
         struct record_queue_create create;
         struct record_login_set login;
         struct record_settings_set settings;
@@ -65,7 +66,7 @@ record_has_queue(enum record_type type)
 {
     return type != RECORD_NOOP && type != RECORD_EPOCH && type != RECORD_LEVEL &&
            type != RECORD_ACCESS_SET && type != RECORD_ACCESS_DELETE &&
-           type != RECORD_EVENT;
+           type != RECORD_EVENT && type != RECORD_RECEIPTS;
 }
 
 /* Times, orders and session numbers are below these: arithmetic on them cannot
@@ -111,5 +112,13 @@ enum status entry_open(struct entry_reader *r, struct slice entry) MUST_USE;
 /* ST_NOTFOUND at the end (and only if nothing follows the last record), ST_CORRUPT or
  * ST_VERSION for what cannot be read. ret_record borrows from the entry. */
 enum status entry_next(struct entry_reader *r, struct record *ret_record) MUST_USE;
+/* The next record of that type, of an entry that is known to be good, without decoding those
+ * before it: all that is behind its size. False: there is none. */
+bool entry_next_of(struct entry_reader *r,
+                   enum record_type type,
+                   struct slice *ret_fields) MUST_USE;
+/* The same for RECEIPTS, decoded. */
+bool entry_next_receipts(struct entry_reader *r,
+                         struct record_receipts *ret_receipts) MUST_USE;
 
 #endif

@@ -291,6 +291,13 @@ get_row(struct reader *r, uint64_t *columns, int count)
     return at_secs;
 }
 
+static void
+get_receipts(struct reader *r, struct record_receipts *receipts)
+{
+    receipts->gateway = read_u64(r);
+    receipts->items = read_slice(r, reader_left(r));
+}
+
 static enum status
 get_fields(struct reader *r, const uint8_t *fields, struct record *record)
 {
@@ -307,6 +314,9 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
         return record->level == 0 ? ST_CORRUPT : ST_OK;
     case RECORD_EVENT:
         events_decode(r, &record->event);
+        return ST_OK;
+    case RECORD_RECEIPTS:
+        get_receipts(r, &record->receipts);
         return ST_OK;
     case RECORD_ACCESS_SET:
         access_decode(r, &record->access);
@@ -342,6 +352,7 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
     case RECORD_SESSION_END:
     case RECORD_SESSION_RECEIVED:
     case RECORD_SESSION_CLOSE:
+    case RECORD_SESSION_ATTACH:
         get_session(r, record->type, &record->session);
         return ST_OK;
     case RECORD_LINK_OPEN:
@@ -426,4 +437,36 @@ entry_next(struct entry_reader *r, struct record *ret_record)
     r->left--;
     *ret_record = record;
     return ST_OK;
+}
+
+bool
+entry_next_of(struct entry_reader *r, enum record_type type, struct slice *ret_fields)
+{
+    const uint8_t *at = r->reader.at;
+    for (; r->left > 0 && r->reader.end - at >= RECORD_HEAD_BYTES; r->left--) {
+        struct slice fields = slice_of(at + RECORD_HEAD_BYTES, get_u32(at + 1));
+        if (fields.size > (size_t)(r->reader.end - fields.data))
+            break;
+        if (*at == type) {
+            r->reader.at = slice_end(fields);
+            r->left--;
+            *ret_fields = fields;
+            return true;
+        }
+        at = slice_end(fields);
+    }
+    r->left = 0;
+    return false;
+}
+
+bool
+entry_next_receipts(struct entry_reader *r, struct record_receipts *ret_receipts)
+{
+    struct slice fields;
+    if (!entry_next_of(r, RECORD_RECEIPTS, &fields))
+        return false;
+    struct reader in = reader_of(fields);
+    (void)read_u32(&in); /* no queue */
+    get_receipts(&in, ret_receipts);
+    return true;
 }

@@ -62,6 +62,9 @@ enum record_type {
         47,            /* a queue made in this entry is one; or one changes */
     RECORD_FEED = 48,  /* it gets messages from the archive */
     RECORD_EVENT = 50, /* a line of the audit log, or a notice */
+    /* From HF_LEVEL_STAY on: */
+    RECORD_RECEIPTS = 51, /* answers, for the node of those who asked; no change */
+    RECORD_SESSION_ATTACH = 52, /* saved no longer: its connection is still there */
     RECORD_TYPE_COUNT
 };
 
@@ -139,6 +142,12 @@ struct record_return {
 struct record_reason {
     struct uuid id;
     struct slice text; /* 1 to LIMIT_REASON_BYTES of UTF-8 */
+};
+
+/* broker/receipts.h. */
+struct record_receipts {
+    uint64_t gateway;
+    struct slice items;
 };
 
 /* An access key. */

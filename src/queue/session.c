@@ -77,6 +77,16 @@ session_resume(struct state *s,
 }
 
 void
+session_connect(struct state *s, struct session *x)
+{
+    assert(x->is_saved && "only a saved session can be attached");
+    struct session_fields fields = session_fields(x);
+    fields.is_saved = false;
+    fields.saved_ms = 0;
+    change(s, x, &fields);
+}
+
+void
 session_forget_prev(struct session *x)
 {
     if (x->has_prev && !x->is_prev_forgotten)

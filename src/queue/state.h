@@ -77,6 +77,9 @@ struct state {
     struct journal *journal; /* leader only, else NULL */
     struct image *image;     /* being taken, else NULL */
     struct events *events;   /* queue/events.h */
+    /* Is shown each RECEIPTS record, with the state as it is at that record; or NULL. */
+    void (*receipts_cb)(void *ctx, const struct record_receipts *receipts);
+    void *receipts_ctx;
     uint32_t image_mark;
     bool has_passed_on; /* follower: it has messages of durability 0 */
     bool is_heir;       /* and the next EPOCH is this node's own */

@@ -81,16 +81,13 @@ topic_next_place(const struct queue *q, uint64_t received_ms)
 bool
 entry_next_archived(struct entry_reader *r, struct archived_record *ret_record)
 {
-    while (r->left > 0) {
-        const uint8_t *begin = r->reader.at;
-        uint8_t type = read_u8(&r->reader);
-        struct slice fields = read_slice(&r->reader, read_u32(&r->reader));
-        r->left = r->reader.bad ? 0 : r->left - 1;
-        if (type != RECORD_PUBLISH ||
-            !record_publish_find_place(fields, &ret_record->place))
+    struct slice fields;
+    while (entry_next_of(r, RECORD_PUBLISH, &fields)) {
+        if (!record_publish_find_place(fields, &ret_record->place))
             continue;
         ret_record->topic = get_u32(fields.data);
-        ret_record->encoded = slice_of(begin, (size_t)(r->reader.at - begin));
+        ret_record->encoded =
+            slice_of(fields.data - RECORD_HEAD_BYTES, fields.size + RECORD_HEAD_BYTES);
         return true;
     }
     return false;

@@ -100,6 +100,8 @@ void session_resume(struct state *s,
                     struct session *x,
                     const struct uuid *id,
                     uint32_t capacity);
+/* Saved no longer, with the same id. */
+void session_connect(struct state *s, struct session *x);
 void session_forget_prev(struct session *x); /* leader's own, not replicated: after a
                                                 resume under the same leader the old id
                                                 is no longer accepted by the broker */

@@ -10,5 +10,6 @@ src_replica_libreplica_a_SOURCES = \
 	src/replica/peers.c \
 	src/replica/replica.c src/replica/replica.h \
 	src/replica/restore.c \
+	src/replica/serving.c \
 	src/replica/status.c \
 	src/replica/timekeeper.c src/replica/timekeeper.h

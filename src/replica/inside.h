@@ -2,6 +2,7 @@
 #ifndef HF_REPLICA_INSIDE_H
 #define HF_REPLICA_INSIDE_H
 
+#include "gateway/loans.h"
 #include "replica/agreement.h"
 #include "replica/archiving.h"
 #include "replica/handover.h"
@@ -30,6 +31,11 @@ struct replica {
     struct rlog *rlog;
     struct state *state;
     struct broker *broker;
+    struct gateway *gateway;
+    struct hub *hub;
+    struct loans loans;
+    struct gateway_sender sender;
+    struct rlog_commit told_commit; /* the newest, by a hub */
     struct imaging imaging;
     struct restore restore;
     struct handover handover;
@@ -42,6 +48,7 @@ struct replica {
     uint64_t now_ms;
     uint64_t own_wall_ms; /* at now_ms */
     uint64_t last_turn_ms;
+    uint64_t ticked_ms; /* the broker's time is of then: a handover stops its ticks */
     uint64_t term;
     uint64_t leader;
     uint64_t last_applied; /* by the log */
@@ -73,6 +80,20 @@ void replica_event(struct replica *r, const char *name, uint64_t number);
 enum status replica_restore_cb(void *ctx, uint64_t index, uint64_t term);
 void replica_go_on_restoring(struct replica *r);
 uint64_t replica_restore_deadline(const struct replica *r);
+/* serving.c. committed: an entry of this leader's own. receive: both of the gateways' kinds. */
+void serving_open(struct replica *r, const struct replica_options *options);
+void serving_close(struct replica *r);
+void serving_begin_reign(struct replica *r);
+void serving_end_reign(struct replica *r);
+void serving_committed(struct replica *r, const struct rlog_entry *entry);
+void serving_begin_turn(struct replica *r);
+void serving_flush(struct replica *r, uint64_t now_ms, struct mail_chain *out);
+uint64_t serving_deadline(const struct replica *r);
+enum status serving_receive(struct replica *r,
+                            uint64_t peer,
+                            uint8_t kind,
+                            struct blob *body,
+                            uint64_t now_ms) MUST_USE;
 /* disk.c: each turn; instead of imaging_is_due(). */
 #define REPLICA_FIRST_MOVE_MS 2000 /* a new leader stays at least so long */
 void replica_watch_disk(struct replica *r);

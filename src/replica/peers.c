@@ -36,7 +36,7 @@ tell_time(struct replica *r, uint64_t peer)
     uint64_t time_ms = 0;
     uint64_t term = is_leading ? r->lead_term : r->time.known_term;
     if (is_leading)
-        time_ms = broker_cluster_time_ms(r->broker);
+        time_ms = broker_cluster_time_ms(r->broker) + (r->now_ms - r->ticked_ms);
     else if (r->time.known_ms != 0)
         time_ms = replica_cluster_ms(r);
     timekeeper_put(body, r->own_wall_ms, time_ms, term, is_leading);
@@ -125,6 +125,8 @@ replica_peer_up(struct replica *r, uint64_t peer, uint64_t now_ms)
     tell_time(r, peer); /* before the log has anything to say */
     agreement_up(&r->agreement, peer);
     tell_chain(r, peer);
+    hub_peer_up(r->hub, peer);
+    gateway_peer_up(r->gateway, peer);
     rlog_peer_up(r->rlog, peer, now_ms);
 }
 
@@ -133,6 +135,7 @@ replica_peer_down(struct replica *r, uint64_t peer, bool was_refused, uint64_t n
 {
     timekeeper_down(&r->time, peer);
     agreement_down(&r->agreement, peer);
+    hub_peer_down(r->hub, peer, was_refused, now_ms);
     rlog_peer_down(r->rlog, peer, was_refused, now_ms);
 }
 
@@ -147,6 +150,8 @@ replica_receive(
         return agreement_hear(&r->agreement, peer, blob_slice(body));
     if (kind == ARCHIVE_FRAME)
         return archiving_receive(r, peer, body);
+    if (kind == GATEWAY_FRAME || kind == GATEWAY_LOAN_FRAME)
+        return serving_receive(r, peer, kind, body, now_ms);
     if (kind == RLOG_FRAME_VOTE) /* who gets the vote has heard the time before it */
         tell_time(r, peer);
     return rlog_receive(r->rlog, peer, kind, body, now_ms);

@@ -65,7 +65,9 @@ stop_leading(struct replica *r)
     r->imaging.is_wanted = false;
     r->handover.step = HANDOVER_NONE;
     if (was_leading) {
-        uint64_t time_ms = broker_cluster_time_ms(r->broker); /* of this turn's tick */
+        uint64_t time_ms =
+            broker_cluster_time_ms(r->broker) + (r->now_ms - r->ticked_ms);
+        serving_end_reign(r);
         broker_stop_leading(r->broker);
         state_skip(r->state, r->last_applied);  /* entries that are not commands */
         if (r->time.known_term <= r->lead_term) /* no newer leader was heard */
@@ -114,10 +116,12 @@ begin_leading(struct replica *r)
     r->last_turn_ms = r->now_ms;
     uint64_t time_ms = replica_cluster_ms(r);
     broker_lead(r->broker, r->now_ms, time_ms);
+    r->ticked_ms = r->now_ms;
     timekeeper_note(&r->time, r->term, time_ms, r->now_ms);
     r->lead_term = r->term;
     r->time.sent_ms = 0; /* the peers are told at the next turn */
     replica_event(r, "leader.serving", r->last_applied);
+    serving_begin_reign(r);
     tell_route(r);
 }
 
@@ -140,6 +144,7 @@ apply_cb(void *ctx, const struct rlog_entry *entry)
     if (r->phase == PHASE_LEADING) {
         /* Ours: applied when it was proposed. */
         broker_committed(r->broker, entry->index);
+        serving_committed(r, entry);
         archiving_applied(r, entry);
         return;
     }
@@ -198,7 +203,7 @@ static void
 send_cb(void *ctx, uint64_t peer, const struct rlog_frame *frame)
 {
     struct replica *r = ctx;
-    r->callbacks.send_cb(r->callbacks.ctx, peer, frame);
+    loans_send(&r->loans, r->hub, &r->sender, peer, frame);
 }
 
 enum status
@@ -220,6 +225,7 @@ replica_open(const struct replica_options *options,
     r->archiving.worker = options->archive;
     r->state = state_new();
     r->broker = broker_new(r->state, &options->broker);
+    serving_open(r, options);
     const struct rlog_callbacks log_callbacks = {
         .send_cb = send_cb,
         .apply_cb = apply_cb,
@@ -252,6 +258,7 @@ replica_close(struct replica *r)
     if (r->phase == PHASE_LEADING)
         stop_leading(r);
     archiving_close(r);
+    serving_close(r);
     broker_free(r->broker);
     rlog_close(r->rlog);
     state_free(r->state);
@@ -259,7 +266,7 @@ replica_close(struct replica *r)
     mem_free(r);
 }
 
-/* P3. A stopped or cut-off leader must not speak before it has shown that it still
+/* P3, FROZEN. A stopped or cut-off leader must not speak before it has shown that it still
  * leads. */
 static void
 check_frozen(struct replica *r, uint64_t now_ms)
@@ -314,10 +321,13 @@ replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms)
         archiving_begin_turn(r);
     try_epoch(r);
     broker_set_quiet(r->broker, r->imaging.is_wanted);
-    if (r->phase == PHASE_LEADING && !replica_is_handing_over(r))
+    if (r->phase == PHASE_LEADING && !replica_is_handing_over(r)) {
         broker_tick(r->broker, now_ms, replica_latest_wall_ms(r));
+        r->ticked_ms = now_ms;
+    }
     if (r->archiving.is_active)
         archiving_watch(r);
+    serving_begin_turn(r);
 }
 
 enum status
@@ -339,21 +349,6 @@ replica_is_handing_over(const struct replica *r)
     return r->handover.step != HANDOVER_NONE;
 }
 
-bool
-replica_takes_requests(const struct replica *r)
-{
-    return !r->imaging.is_wanted && !r->has_waiting && !replica_is_handing_over(r) &&
-           (r->phase != PHASE_LEADING ||
-            r->archiving.waiting_bytes < ARCHIVING_BUSY_BYTES) &&
-           broker_open_bytes(r->broker) < LIMIT_ENTRY_BYTES;
-}
-
-void
-replica_handle(struct replica *r, struct parcel *parcel)
-{
-    broker_handle(r->broker, parcel);
-}
-
 /* One batch to the log. False: no more now. */
 static bool
 submit_one(struct replica *r)
@@ -361,6 +356,8 @@ submit_one(struct replica *r)
     uint64_t index = 0;
     if (!r->has_waiting && !broker_take_batch(r->broker, r->now_ms, &r->waiting))
         return false;
+    if (!r->has_waiting)
+        loans_add(&r->loans, &r->waiting);
     r->has_waiting = false;
     struct batch batch = r->waiting;
     /* The log takes a reference in every case; ours is for another try. */
@@ -430,7 +427,7 @@ replica_take_parcels(struct replica *r, uint64_t now_ms, struct mail_chain *out)
 {
     check_frozen(r, now_ms);
     check_thawed(r);
-    broker_take_parcels(r->broker, out);
+    serving_flush(r, now_ms, out);
 }
 
 static uint64_t
@@ -442,7 +439,7 @@ least(uint64_t a, uint64_t b)
 uint64_t
 replica_deadline(const struct replica *r)
 {
-    uint64_t at = rlog_deadline(r->rlog);
+    uint64_t at = least(rlog_deadline(r->rlog), serving_deadline(r));
     if (r->phase == PHASE_LEADING) {
         at = least(at, r->now_ms + LEADER_TURN_MS);
         at = least(at, broker_deadline(r->broker));

@@ -5,7 +5,8 @@
  * leader the broker decides first, and the replica makes entries of its decisions; a
  * reply leaves when its entry is committed. The server and the simulator use the same
  * files: no socket, thread, clock or file is in them. Time, frames and parcels come in,
- * frames (by the log's callbacks) and parcels go out.
+ * frames (by the log's callbacks) and parcels go out. Parcels are those of this node's own
+ * clients, whoever leads: gateway/gateway.h has their way.
  *
  *   FOLLOWING
  *       |  it is elected
@@ -37,6 +38,7 @@
 
 #include "archive/job.h"
 #include "broker/broker.h"
+#include "gateway/gateway.h"
 #include "raft/rlog.h"
 
 struct replica;
@@ -78,7 +80,7 @@ replica_transfer(struct replica *r, uint64_t target, uint64_t now_ms) MUST_USE;
 /* Under way: no event may reach the broker. */
 bool replica_is_handing_over(const struct replica *r);
 
-/* What cluster.h's callbacks say. Frames: the log's, TIMEKEEPER_FRAME, and two that are
+/* What cluster.h's callbacks say. Frames: the log's, TIMEKEEPER_FRAME, those of gateways, and two that are
  * to be sent only to who takes them: AGREEMENT_FRAME and ARCHIVE_FRAME. */
 void replica_peer_up(struct replica *r, uint64_t peer, uint64_t now_ms);
 void
@@ -95,6 +97,12 @@ void replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms);
  * an image is about to begin, or leadership is handed over. */
 bool replica_takes_requests(const struct replica *r);
 void replica_handle(struct replica *r, struct parcel *parcel); /* takes it */
+/* The answer to an administrator's command that left by replica_take_parcels(), or the
+ * PARCEL_CLOSE of its client with the same origin; takes it. */
+void replica_answer(struct replica *r, struct parcel *parcel);
+/* As broker_add_usage(), on any node. */
+void
+replica_add_usage(struct replica *r, uint32_t queue, uint64_t sent, uint64_t received);
 /* The end of a turn: open decisions become entries, the image goes on. */
 void replica_end_turn(struct replica *r, uint64_t now_ms);
 /* What may leave now. now_ms is read anew: a process that was stopped in between must
@@ -105,7 +113,8 @@ uint64_t replica_deadline(const struct replica *r);
 
 struct replica_status {
     struct rlog_status log;
-    bool is_serving;
+    struct gateway_status gateway;
+    bool is_serving; /* as the leader */
     bool is_frozen;
     uint64_t digest_index;
     uint64_t images_total;      /* snapshots taken */
@@ -115,6 +124,13 @@ struct replica_status {
     uint64_t differences_total; /* peers found to have applied something else */
 };
 void replica_get_status(const struct replica *r, struct replica_status *ret_status);
+/* How this node is to treat a client that comes now. */
+enum replica_welcome {
+    REPLICA_WAITS,  /* no leader answers */
+    REPLICA_SERVES, /* it serves the client */
+    REPLICA_RELAYS, /* the level is below HF_LEVEL_STAY, where only the leader does */
+};
+enum replica_welcome replica_welcome(const struct replica *r);
 /* Up to which a majority is known to have applied the same as this node; 0: none is. */
 uint64_t replica_agreed_index(const struct replica *r);
 

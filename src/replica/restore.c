@@ -22,6 +22,7 @@ put_in_force(struct replica *r, struct state *fresh)
         CONTAINER_OF(node, struct queue, in_state)->changed = fresh->directory_version;
     fresh->access_version += old->access_version + 1;
     broker_set_state(r->broker, fresh);
+    gateway_set_state(r->gateway, fresh);
     state_free(r->restore.old);
     r->restore.old = old;
     r->last_applied = index;

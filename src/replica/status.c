@@ -1,6 +1,8 @@
 /* Replica: what can be asked. */
 #include "replica/inside.h"
 
+#include "queue/level.h"
+
 #include <string.h>
 
 void
@@ -9,6 +11,7 @@ replica_get_status(const struct replica *r, struct replica_status *ret_status)
     memset(ret_status, 0, sizeof *ret_status);
     rlog_get_status(r->rlog, &ret_status->log);
     ret_status->is_serving = r->phase == PHASE_LEADING && !r->is_frozen;
+    ret_status->gateway = *gateway_status(r->gateway);
     ret_status->is_frozen = r->is_frozen;
     ret_status->digest_index = r->state->applied;
     ret_status->images_total = r->imaging.images_total;
@@ -16,6 +19,17 @@ replica_get_status(const struct replica *r, struct replica_status *ret_status)
     ret_status->image_bytes = r->imaging.image != NULL ? r->imaging.bytes + 1 : 0;
     ret_status->restores_total = r->restore.total;
     ret_status->differences_total = r->agreement.differences_total;
+}
+
+/* A node that is behind does not know the level yet; but a leader with a hub has said so. */
+enum replica_welcome
+replica_welcome(const struct replica *r)
+{
+    if (r->phase == PHASE_LEADING || gateway_status(r->gateway)->takes_clients)
+        return REPLICA_SERVES;
+    bool is_old = r->state->level < HF_LEVEL_STAY && r->told_commit.term != r->term;
+    return is_old && r->leader != 0 && r->leader != r->id ? REPLICA_RELAYS
+                                                          : REPLICA_WAITS;
 }
 
 uint64_t
@@ -53,5 +67,7 @@ replica_batch_status(const struct replica *r, uint64_t lead_count, uint64_t batc
 {
     if (r->phase != PHASE_LEADING || r->lead_count != lead_count)
         return ST_CLOSED;
-    return broker_committed_batch(r->broker) >= batch ? ST_OK : ST_AGAIN;
+    return broker_committed_batch(r->broker) >= batch && !hub_holds(r->hub, batch)
+               ? ST_OK
+               : ST_AGAIN;
 }

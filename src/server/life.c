@@ -69,7 +69,7 @@ static void
 route_cb(void *ctx, bool is_serving, uint64_t leader)
 {
     struct node *n = ctx;
-    n->route.route = is_serving ? NET_SERVE : NET_WAIT;
+    (void)is_serving; /* the turn asks the replica */
     n->route.leader = leader;
     n->is_route_dirty = true;
 }

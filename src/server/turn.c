@@ -17,6 +17,7 @@
 #include "node/members.h"
 #include "node/pages.h"
 #include "node/parts.h"
+#include "queue/level.h"
 
 #include <signal.h>
 #include <string.h>
@@ -59,19 +60,22 @@ static void
 update_route(struct node *n)
 {
     struct cluster_peer_info info;
-    if (!n->is_route_dirty)
+    enum replica_welcome welcome =
+        n->is_removed ? REPLICA_WAITS : replica_welcome(n->replica);
+    bool has_gateways = broker_level(replica_broker(n->replica)) >= HF_LEVEL_STAY;
+    if (!n->is_route_dirty && welcome == n->welcome &&
+        has_gateways == n->route.has_gateways)
         return;
     n->is_route_dirty = false;
-    if (n->route.route != NET_SERVE) {
-        n->route.route = NET_WAIT;
-        if (!n->is_removed && n->route.leader != 0 &&
-            n->route.leader != n->config->node_id &&
-            cluster_peer(n->cluster, n->route.leader, &info) == ST_OK &&
-            info.client_address[0] != '\0') {
-            n->route.route = NET_RELAY;
-            memcpy(n->route.address, info.client_address, sizeof n->route.address);
-            memcpy(n->route.relay_key, info.relay_key, sizeof n->route.relay_key);
-        }
+    n->welcome = welcome;
+    n->route.has_gateways = has_gateways;
+    n->route.route = welcome == REPLICA_SERVES ? NET_SERVE : NET_WAIT;
+    if (welcome == REPLICA_RELAYS &&
+        cluster_peer(n->cluster, n->route.leader, &info) == ST_OK &&
+        info.client_address[0] != '\0') {
+        n->route.route = NET_RELAY;
+        memcpy(n->route.address, info.client_address, sizeof n->route.address);
+        memcpy(n->route.relay_key, info.relay_key, sizeof n->route.relay_key);
     }
     net_set_route(n->net, &n->route);
 }
@@ -79,12 +83,7 @@ update_route(struct node *n)
 static void
 send_answer_cb(struct node *n, struct parcel *parcel)
 {
-    if (n->net == NULL) { /* stopping */
-        parcel_free(parcel);
-        return;
-    }
-    net_send(n->net, parcel);
-    net_flush(n->net);
+    replica_answer(n->replica, parcel);
 }
 
 /* True: a command has run, whose decisions wait for the next turn. */
@@ -107,6 +106,7 @@ send_parcels(struct node *n)
         mail = next;
     }
     net_flush(n->net);
+    cluster_flush(n->cluster);
     return has_run;
 }
 
@@ -170,7 +170,6 @@ turn_cb(uv_prepare_t *prepare)
     watch(n);
     node_tell_new_logins(n);
     node_watch_members(n, now);
-    cluster_flush(n->cluster);
     directory_sync(n);
     sync_keys(n);
     directory_count_traffic(n, now);

@@ -57,8 +57,8 @@ class Line {
   #mayStillPass = PASS_WHEN_CAUGHT;
   #held = [];
 
-  constructor(proxy, driver, node) {
-    Object.assign(this, { proxy, driver, node });
+  constructor(proxy, driver, node, nodeId) {
+    Object.assign(this, { proxy, driver, node, nodeId });
     relay(driver, node, (frame) => !this.isSilent && (!frame.json || this.#fromDriver(frame)));
     relay(node, driver, (frame) => !this.isSilent && (!frame.json || this.#fromNode(frame)));
     for (const [one, other] of [
@@ -139,6 +139,11 @@ export class Proxy {
     for (const line of this.lines.splice(0)) line.cut();
   }
 
+  /** A connection to another node than the one that failed would stay; but no answer is lost on one that stays. */
+  cutHit(failed) {
+    for (const line of this.lines) if (line.wasHit && line.nodeId !== failed.id) line.cut();
+  }
+
   stop() {
     this.cut();
     for (const server of this.#servers) server.close();
@@ -147,10 +152,11 @@ export class Proxy {
   #accept(socket, node, secureContext) {
     this.events.push({ event: "attempt", node: node.id, refused: this.isDown, at: performance.now() });
     if (this.isDown) return socket.destroy();
-    const { port } = new URL((this.via ?? node).url);
+    const { id, url } = this.via ?? node;
+    const { port } = new URL(url);
     const driver = new tls.TLSSocket(socket, { isServer: true, secureContext });
     this.lines.push(
-      new Line(this, driver, tls.connect({ host: "127.0.0.1", port, servername: "localhost", secureContext })),
+      new Line(this, driver, tls.connect({ host: "127.0.0.1", port, servername: "localhost", secureContext }), id),
     );
   }
 }

@@ -121,6 +121,7 @@ export class Play {
         play.proxy.via = undefined;
       }
       this.stage.signal(node, signal);
+      for (const play of plays) play.proxy.cutHit(node);
     });
   }
 

@@ -217,9 +217,12 @@ test("session list tells a link from a session, and session end gives back what 
   await subscriber.drop();
 });
 
-test("a new leader knows dedup ids and delays, and gives back what links held, once", async () => {
+test("a new leader knows dedup ids and delays, and gives back what links of a dead node held, once; other links stay", async () => {
   const once = (body) => ({ body, message_annotations: { "x-opt-dedup-id": body } });
-  const old = await links("failover");
+  const old = await links("failover", nodes.leader.amqp);
+  const staying = await links("staying");
+  await staying.sender.send({ body: "kept" });
+  const kept = await staying.receiver.receive();
   for (const body of ["done", "held"]) await old.sender.send(once(body));
   await old.receiver.settle((await old.receiver.drain())[0]);
   await old.sender.send({ body: "delayed", message_annotations: { "x-opt-delivery-delay": 3600000 } });
@@ -229,6 +232,8 @@ test("a new leader knows dedup ids and delays, and gives back what links held, o
   const { sender, receiver } = await until(() => links("failover"));
   for (const body of ["done", "held", "new"]) await sender.send(once(body));
   assert.deepEqual((await receiver.drain()).map((m) => [m.body, m.delivery_count]), [["held", 1], ["new", 0]]);
+  assert.ok(await staying.receiver.settle(kept));
+  await passMessage(staying);
 });
 
 /** The address of a lone node that has these settings until the test ends. */

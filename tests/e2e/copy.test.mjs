@@ -189,17 +189,18 @@ it("a publisher that does not read its replies is not read from; none is lost, a
   assert.ok(replies.every((r, i) => r.context === i && r.subscribers === 0));
 });
 
-test("after the leader's death copy clients begin anew at any node", { timeout: 90000 }, async () => {
+test("after the leader's death its copy clients begin anew at any node, and the others go on", { timeout: 90000 }, async () => {
   const leader = await cluster.waitLeader();
-  const old = await cluster.client("subscriber", { queuetype: "copy", node: leader % 3 });
+  const old = await cluster.client("subscriber", { queuetype: "copy", node: leader - 1 });
+  const staying = await cluster.client("subscriber", { queuetype: "copy", node: leader % 3 });
   await cluster.command("kill", String(leader));
   assert.equal(await old.closed, 1006);
   await cluster.waitLeader(leader);
   const nodes = [leader % 3, (leader + 1) % 3];
-  const subscribers = [];
+  const subscribers = [staying];
   for (const node of nodes) subscribers.push(await until(() => cluster.client("subscriber", { queuetype: "copy", node })));
   const p = await until(() => cluster.client("publisher", { queuetype: "copy", node: nodes[0] }));
-  assert.deepEqual(await p.ask({ body: "again" }), got(2));
+  assert.deepEqual(await p.ask({ body: "again" }), got(3));
   for (const s of subscribers) assert.equal((await s.message()).body, "again");
   for (const c of [p, ...subscribers]) await c.drop();
 });

@@ -105,27 +105,21 @@ test("a follower without clients does not wait", async () => {
   cluster.run("start", String(id));
 });
 
-test("a leader hands over first, then lets its clients go at once, and ends with 0", async () => {
+test("a leader hands over first, then lets its own clients go, and ends with 0", async () => {
   const id = await cluster.waitLeader();
   const child = await adopt(id); // another one leads now
   await makeLeader(id);
   const c = await cluster.publisher({ node: id - 1 });
-  let gap = 0;
-  const relayed = await until(() => cluster.publisher({ node: (id % 3) }));
-  c.closed.then(() => { gap = performance.now(); });
+  const elsewhere = await until(() => cluster.publisher({ node: (id % 3) }));
   const end = await term(child);
   assert.deepEqual([end.code, end.signal], [0, null], child.text);
-  assert.ok(end.ms < SOON_MS, `${end.ms} ms`);
-  assert.match(child.text, /event=node\.draining/);
+  assert.match(child.text, /event=leader\.ended[^]*event=node\.draining/);
   assert.match(child.text, /event=node\.stopped clean=yes/);
   await c.closed;
-  await relayed.closed;
-  assert.ok(gap > 0);
   const next = await cluster.waitLeader(id);
   assert.notEqual(next, id);
-  const again = await until(() => cluster.publisher({ node: (id % 3) }));
-  assert.equal((await again.ask({ body: "after", durability: 2 })).status, "Success.");
-  await again.drop();
+  assert.equal((await elsewhere.ask({ body: "after", durability: 2 })).status, "Success.");
+  await elsewhere.drop();
   cluster.run("start", String(id));
   for (const node of cluster.info.nodes) readLog(node);
 });

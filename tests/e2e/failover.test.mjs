@@ -83,16 +83,39 @@ test("a session is resumed on the new leader with what it held and its place in 
   for (let i = 0; i < 2; i++) await first.message();
   await cluster.command("kill", String(leader));
   await first.closed;
-  await second.closed;
   const again = await until(() => cluster.client("subscriber", { node: (at + 1) % 3, sessionid: first.loginReply.sessionid, replay: true }), undefined, 300);
   const replayed = [await again.message(), await again.message()].map((m) => m.id);
   assert.deepEqual(replayed.sort(), ids.sort());
   for (const id of ids) assert.equal((await again.ask({ id, ack: 1 })).status, "Success.");
-  await again.ask({ logout: true });
+  assert.deepEqual(second.frames, []);
+  for (const client of [again, second]) await client.ask({ logout: true });
+  publisher.drop();
   await cluster.command("start", String(leader));
 });
 
-test("a frozen leader confirms nothing, and another one takes over", async () => {
+test("clients of the other nodes stay: what was under way is stored once, and comes once", async () => {
+  const leader = await cluster.waitLeader();
+  const subscriber = await until(() => cluster.subscriber(1000, { node: leader % 3 }));
+  const publisher = await until(() => cluster.publisher({ node: (leader + 1) % 3 }));
+  const bodies = Array.from({ length: 900 }, (_, i) => `${i} ${"x".repeat(i)}`);
+  const publish = (from, to) => bodies.slice(from, to).forEach((body, i) => publisher.send({ body, durability: 1 + (i % 2), context: from + i }));
+  publish(0, 600);
+  await until(() => publisher.frames.length > 0, undefined, 1);
+  process.kill(cluster.pids()[leader - 1], "SIGKILL");
+  publish(600, 900);
+  for (const [i, body] of bodies.entries()) {
+    const [reply, message] = [await publisher.reply(), await subscriber.message()];
+    assert.deepEqual([reply.context, message.id, message.body], [i, reply.id, body]);
+    subscriber.send({ id: message.id, ack: 1 });
+  }
+  for (const _ of bodies) assert.equal((await subscriber.reply()).status, "Success.");
+  await subscriber.ask({ logout: true });
+  assert.deepEqual([publisher.frames, subscriber.frames], [[], []]);
+  publisher.drop();
+  await cluster.command("start", String(leader));
+});
+
+test("a frozen leader confirms nothing; another one takes over, and answers its clients when it thaws", async () => {
   const leader = await cluster.waitLeader();
   const at = cluster.info.nodes.findIndex((n) => n.id === leader);
   const publisher = await cluster.publisher({ node: at });
@@ -103,9 +126,9 @@ test("a frozen leader confirms nothing, and another one takes over", async () =>
   const other = await until(() => cluster.publisher({ node: cluster.info.nodes.findIndex((n) => n.id === next) }));
   assert.equal((await other.ask({ body: "meanwhile" })).status, "Success.");
   await cluster.command("resume", String(leader));
-  await publisher.closed;
-  assert.deepEqual(publisher.frames, []);
-  await drain();
+  assert.equal((await publisher.reply()).status, "Success.");
+  for (const client of [publisher, other]) client.drop();
+  assert.deepEqual([...await drain()], ["meanwhile", "into the ice"]);
 });
 
 test("a client whose node hangs takes its session up at another one", async () => {

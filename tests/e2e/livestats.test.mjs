@@ -92,7 +92,7 @@ test("the live counters equal a count of everything", async (t) => {
   const leader = await cluster.waitLeader();
   cluster.ctl(leader, "cluster", "step-down");
   await cluster.waitLeader(leader);
-  await until(() => actors().every(({ client }) => client === null || client.closeCode !== undefined));
-  await Promise.all(actors().map((actor) => actor.comeBack()));
+  assert.ok(actors().every(({ client }) => client?.closeCode === undefined), "all stay");
+  await subscribers[5].comeBack();
   assert.deepEqual(await compare(t, "after a hand-over, all back"), counters); // durability 0 too
 });

@@ -160,6 +160,7 @@ test("a message's history is told after a change of leader too", async () => {
   cluster.run("start", String(old));
   await cluster.waitLeader();
   const alive = cluster.info.nodes.findIndex((n) => n.id !== old);
+  await Promise.all([second, admin, publisher].map((client) => client.drop())); // those of the other nodes have stayed
   admin = await until(() => cluster.admin({ node: alive }));
   publisher = await until(() => cluster.publisher({ node: alive }));
 });
@@ -361,7 +362,7 @@ test("a cluster without a leader is told apart from a connection that broke", as
   const run = () => new Promise((done) => execFile(program("ctl", "holdfastctl"), ["stats", "live", "--url", url, "--ca", cluster.info.ca], { env }, (error, out, err) => done({ code: error?.code ?? 0, err })));
   const last = await until(async () => {
     const r = await run();
-    return ![6, 8].includes(r.code) && r; // it leads still, or has just given up
+    return ![6, 8, 9].includes(r.code) && r; // it leads still, or has just given up
   }, 30000);
   assert.equal(last.code, 3, last.err);
   assert.match(last.err, /(knows|has) no leader/); // whichever of the two gave up first

@@ -73,10 +73,9 @@ test("messages, clients and refusals are counted where they are", async () => {
   assert.ok(value(m, "holdfast_queue_backlog_age_seconds", { queue }) > 0);
   assert.equal(value(m, "holdfast_queue_connections", { queue, role: "publisher", type: "distribute" }), 1);
   assert.equal(value(m, "holdfast_queue_connections", { queue, role: "publisher", type: "copy" }), 1);
-  assert.ok(value(m, "holdfast_connections", { kind: "served" }) >= 2);
-  assert.ok(value(await scrape(follower), "holdfast_connections", { kind: "relayed" }) >= 1);
+  for (const node of [leader, follower]) assert.ok(value(await scrape(node), "holdfast_connections", { kind: "served" }) >= 1);
 
-  const first = await cluster.subscriber(4);
+  const first = await cluster.subscriber(4, { node: places[0] });
   const taken = [];
   for (let i = 0; i < 4; i++) taken.push(await first.message());
   await first.ask({ id: taken[0].id, ack: 1 });

@@ -354,10 +354,10 @@ describe("sessions", { concurrency: true }, () => {
       const [one, two] = [at(leader), at(leader + 1)];
       const p = await desk.publisher({}, one);
       const a = await desk.subscriber(3, {}, { node: leader - 1 });
-      const b = await desk.subscriber(2, {}, one);
-      const received = await desk.subscriber(1, {}, two);
-      const memory = await desk.subscriber(1, {}, one);
-      const never = await desk.subscriber(9, {}, two);
+      const b = await desk.subscriber(2, {}, { node: leader - 1 });
+      const received = await desk.subscriber(1, {}, { node: leader - 1 });
+      const memory = await desk.subscriber(1, {}, { node: leader - 1 });
+      const never = await desk.subscriber(9, {}, { node: leader - 1 });
       const held = await desk.publishAll(p, 2, { durability: 1 });
       const lost = await desk.publish(p, "in memory", { durability: 0 });
       assert.deepEqual(ids(await a.messages(3)), [...held, lost]);
@@ -442,7 +442,7 @@ describe("sessions", { concurrency: true }, () => {
       for (const how of ["step-down", "stop"]) {
         const leader = await cluster.waitLeader();
         const p = await desk.publisher({}, at(leader));
-        const s = await desk.subscriber(3, {}, at(leader + 1));
+        const s = await desk.subscriber(3, {}, how === "stop" ? { node: leader - 1 } : at(leader + 1));
         const begin = Date.now();
         const gone = await desk.publish(p, "gone", { durability: 0 });
         const held = await desk.publish(p, "held", { durability: 0, publisherkey: "k" });
@@ -455,11 +455,14 @@ describe("sessions", { concurrency: true }, () => {
         const late = await desk.publish(p, "late", { durability: 0, delay: 2 });
         if (how === "stop") await cluster.command("stop", String(leader));
         else cluster.ctl(leader, "cluster", "step-down");
-        assert.equal(await s.closed, 1006);
         await cluster.waitLeader(leader);
         desk.keeping = undefined;
-        const r = await until(() => desk.resume(s.sessionid, { replay: true }, at(leader)), undefined, 100);
-        assert.deepEqual((await r.messages(3)).sort((x, y) => (x.id < y.id ? -1 : 1)), before.slice(1).sort((x, y) => (x.id < y.id ? -1 : 1)));
+        let r = s; // it stays, unless its node has gone
+        if (how === "stop") {
+          await s.closed;
+          r = await until(() => desk.resume(s.sessionid, { replay: true }, at(leader)), undefined, 100);
+          assert.deepEqual((await r.messages(3)).sort((x, y) => (x.id < y.id ? -1 : 1)), before.slice(1).sort((x, y) => (x.id < y.id ? -1 : 1)));
+        }
         refused(await r.ask({ id: gone, ack: 1 }), 301);
         refused(await r.ask({ id: held, ack: 0 }), 305);
         await desk.ack(r, held);

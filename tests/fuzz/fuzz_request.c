@@ -13,6 +13,7 @@
 #include "protocol/websocket/reply.h"
 #include "protocol/websocket/request.h"
 #include "tests/fuzz/fuzz.h"
+#include "tests/unit/gateway/travel.h"
 
 #include <string.h>
 
@@ -302,6 +303,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct request *r = parse(parser, &m);
     struct request *again = parse(fresh, &m);
     require(is_same_request(r, again));
+    require(travels_up(&r->parcel));
     check_request(&m, r);
     check_reply(r, (data[0] & 16) != 0);
     parcel_free(&r->parcel);

@@ -255,7 +255,8 @@ fit_session(const struct state *s,
         return fields->session < RECORD_NUMBER_LIMIT;
     }
     const struct session *x = pick_session(q, fields->session);
-    if (x == NULL || (type == RECORD_SESSION_RESUME && !x->is_saved))
+    bool needs_saved = type == RECORD_SESSION_RESUME || type == RECORD_SESSION_ATTACH;
+    if (x == NULL || (needs_saved && !x->is_saved))
         return false;
     fields->session = x->number;
     return (type != RECORD_SESSION_END && type != RECORD_SESSION_CLOSE) ||
@@ -366,6 +367,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_SESSION_END:
     case RECORD_SESSION_RECEIVED:
     case RECORD_SESSION_CLOSE:
+    case RECORD_SESSION_ATTACH:
         return fit_session(fit->state, q, record->type, &record->session);
     case RECORD_LINK_OPEN:
         return fit_session(fit->state, q, RECORD_SESSION_OPEN, &record->session);
@@ -398,6 +400,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_EPOCH:
     case RECORD_LEVEL:
     case RECORD_EVENT:
+    case RECORD_RECEIPTS:
     case RECORD_ACCESS_SET:
     case RECORD_ACCESS_DELETE:
     case RECORD_QUEUE_CREATE:
@@ -421,6 +424,8 @@ level_of(const struct record *record)
     }
     if (record->type == RECORD_LINK_OPEN || record->type == RECORD_REASON)
         return HF_LEVEL_LINKS;
+    if (record->type == RECORD_SESSION_ATTACH)
+        return HF_LEVEL_STAY;
     return record->type == RECORD_LEASE ? HF_LEVEL_PULL : HF_LEVEL_FIRST;
 }
 
@@ -435,6 +440,8 @@ fit_record(struct fit *fit, struct record *record)
     }
     if (record->type == RECORD_EVENT)
         return fit->state->level >= HF_LEVEL_TOPICS;
+    if (record->type == RECORD_RECEIPTS)
+        return fit->state->level >= HF_LEVEL_STAY;
     if (record->type == RECORD_ACCESS_SET)
         return fit->state->level >= HF_LEVEL_PULL &&
                fit->state->access.count < LIMIT_ACCESS_KEYS;

@@ -1,5 +1,6 @@
-# The libFuzzer targets of src/server and src/archive. Included only with --enable-fuzz.
+# The libFuzzer targets of src/server, src/archive and src/gateway. Included only with --enable-fuzz.
 check_PROGRAMS += tests/fuzz/fuzz-admin tests/fuzz/fuzz-archive tests/fuzz/fuzz-backup tests/fuzz/fuzz-command tests/fuzz/fuzz-config
+check_PROGRAMS += tests/fuzz/fuzz-gateway
 
 tests_fuzz_fuzz_backup_SOURCES = tests/fuzz/fuzz_backup.c tests/fuzz/fuzz.h
 tests_fuzz_fuzz_backup_LDADD = $(SERVER_LIBS)
@@ -19,3 +20,7 @@ tests_fuzz_fuzz_config_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
 tests_fuzz_fuzz_archive_SOURCES = tests/fuzz/fuzz_archive.c tests/fuzz/fuzz.h $(KEEPERS)
 tests_fuzz_fuzz_archive_LDADD = $(ARCHIVE_LIBS)
 tests_fuzz_fuzz_archive_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+
+tests_fuzz_fuzz_gateway_SOURCES = tests/fuzz/fuzz_gateway.c tests/fuzz/fuzz.h
+tests_fuzz_fuzz_gateway_LDADD = $(GATEWAY_LIBS)
+tests_fuzz_fuzz_gateway_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer

@@ -99,6 +99,17 @@ enum broken {
     BROKEN_STORY,
     BROKEN_DROPPED,
     BROKEN_CATALOGUE,
+
+    BROKEN_RECEIPT, /* and these of clients that stay */
+    BROKEN_APART,
+    BROKEN_KEPT,
+    BROKEN_REIGN,
+    BROKEN_FRAME,
+    BROKEN_BLIND,
+    BROKEN_RESEND,
+    BROKEN_UNSENT,
+    BROKEN_AWAIT,
+    BROKEN_TAKEN,
 };
 
 void mutant_choose(enum broken what);

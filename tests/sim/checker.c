@@ -4,6 +4,7 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "client.h"
+#include "words.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -130,7 +131,7 @@ checker_publish(struct checker *k, struct sim *s, const struct message_fields *f
     struct known *m = mem_calloc(1, sizeof *m);
     k->all[k->count++] = m;
     list_init(&m->holdings);
-    m->key = k->count;
+    m->key = m->body_key = k->count;
     m->fields = *fields;
     m->fields.type = type_of(m->key);
     m->fields.key_size = key_size(m->key);
@@ -166,7 +167,7 @@ checker_body(struct sim *s, const struct known *m, const struct blob *body)
 {
     uint8_t wanted[20100];
     uint32_t whole = m->fields.body_size + m->fields.key_size;
-    make_body(m->key, wanted);
+    make_body(m->body_key, wanted);
     if (body->size != whole || memcmp(body->data, wanted, whole) != 0)
         sim_violation(s, "body-intact: m%llu has changed", (unsigned long long)m->key);
 }
@@ -201,15 +202,33 @@ checker_by_id(const struct checker *k, const struct uuid *id)
     return node == NULL ? NULL : CONTAINER_OF(node, struct known, in_ids);
 }
 
-void
+static struct known *
+twin_of(struct checker *k, struct sim *s, struct known *m, const struct uuid *id)
+{
+    struct known *twin = checker_by_id(k, id);
+    uint8_t durability = m->fields.durability;
+    if (twin != NULL && twin->body_key == m->key)
+        return twin;
+    if (++m->twins >= m->asks || durability == 2 ||
+        (durability == 1 && !stay_may_be_undone(s)))
+        sim_violation(s, "published-once: m%llu (d%u) has two ids",
+                      (unsigned long long)m->key, durability);
+    twin = checker_publish(k, s, &m->fields);
+    twin->body_key = m->key;
+    twin->fields = m->fields;
+    twin->sent_us = m->sent_us;
+    twin->floor = m->floor;
+    s->counts.twins++;
+    return twin;
+}
+
+struct known *
 checker_bind(struct checker *k, struct sim *s, struct known *m, const struct uuid *id)
 {
-    if (m->has_id) {
-        if (uuid_compare(&m->id, id) != 0)
-            sim_violation(s, "published-once: m%llu has two ids",
-                          (unsigned long long)m->key);
-        return;
-    }
+    if (m->has_id && uuid_compare(&m->id, id) != 0)
+        m = twin_of(k, s, m, id);
+    if (m->has_id)
+        return m;
     const struct known *other = checker_by_id(k, id);
     if (other != NULL)
         sim_violation(s, "published-once: m%llu and m%llu have one id",
@@ -229,6 +248,7 @@ checker_bind(struct checker *k, struct sim *s, struct known *m, const struct uui
     m->has_id = true;
     m->id = *id;
     map_insert(&k->ids, &m->in_ids, map_hash(id, sizeof *id));
+    return m;
 }
 
 void
@@ -238,7 +258,7 @@ checker_publish_told(struct checker *k,
                      const struct sim_conn *conn,
                      const struct uuid *id)
 {
-    checker_bind(k, s, m, id);
+    m = checker_bind(k, s, m, id);
     m->told_us = s->now_us;
     m->reign = conn->reign;
     s->counts.published[m->fields.durability]++;
@@ -285,6 +305,36 @@ checker_try(struct checker *k, const struct op *op)
         m->dlq_tries++;
     if (op->kind == OP_ADMIN && op->command == ADMIN_SETCFG)
         k->config.open++;
+}
+
+void
+checker_asked(struct checker *k, struct sim *s, const struct parcel *parcel)
+{
+    const struct request *r = (const struct request *)(const void *)parcel;
+    const struct sim_conn *conn = sim_conn_find(s, parcel->conn);
+    const struct blob *body = parcel->kind == PARCEL_PUBLISH ? r->publish.body
+                              : parcel->kind == PARCEL_LOGIN ? r->login->publish.body
+                              : parcel->kind == PARCEL_ADMIN ? r->admin->publish.body
+                                                             : NULL;
+    enum client_kind kind = s->clients[conn->client].kind;
+    if (body != NULL && kind == CLIENT_COPY_PUBLISHER)
+        s->reigns[conn->reign].has_copied = true;
+    else if (body != NULL && kind != CLIENT_LINK)
+        checker_by_body(k, s, body)->asks++;
+}
+
+void
+checker_ask_again(struct sim *s, const struct sim_conn *conn, const struct op *op)
+{
+    struct sim_client *c = &s->clients[conn->client];
+    checker_try(s->checker, op);
+    if (op->kind == OP_PUBLISH || (op->kind == OP_ADMIN && op->command == ADMIN_ADDMSG))
+        op->message->is_refused = false;
+    if (!sim_conn_listens(conn))
+        return;
+    client_op(c, op->number)->is_told = false;
+    if (op->kind == OP_LOGIN && !op->is_resume)
+        checker_end_chain(s->checker, c);
 }
 
 void
@@ -352,10 +402,9 @@ check_delivery(struct checker *k,
                const struct sim_conn *conn,
                const struct delivery *d)
 {
-    struct known *m = checker_by_body(k, s, d->body);
-    struct broker *b = replica_broker(s->nodes[conn->node].replica);
+    struct known *m = checker_bind(k, s, checker_by_body(k, s, d->body), &d->id);
+    struct broker *b = replica_broker(s->nodes[conn->leader].replica);
     unsigned long long key = m->key;
-    checker_bind(k, s, m, &d->id);
     checker_body(s, m, d->body);
     if (d->fields.body_size != m->fields.body_size || d->fields.type != m->fields.type)
         sim_violation(s, "body-intact: m%llu is delivered as another", key);
@@ -372,7 +421,7 @@ check_delivery(struct checker *k,
     /* One that was moved to the DLQ before its delay ended comes back without. */
     if (m->redriven_us == 0)
         check_delay(s, b, m, d);
-    if (m->last_conn == conn->number)
+    if (m->last_conn == conn->number && m->last_reign == conn->reign)
         sim_violation(s, "m%llu is delivered twice on one connection", key);
     struct chain *chain = s->clients[conn->client].chain;
     uint64_t number = chain == NULL ? 0 : chain->number;
@@ -390,6 +439,23 @@ check_delivery(struct checker *k,
     m->last_chain = number;
     m->last_us = s->now_us;
     m->last_conn = conn->number;
+    m->last_reign = conn->reign;
+}
+
+/* A new leader gives notice of all that a client has and its session does not. */
+static void
+check_notice(struct checker *k,
+             struct sim *s,
+             const struct sim_conn *conn,
+             const struct notice *n)
+{
+    struct known *m = checker_by_id(k, &n->id);
+    bool is_explained =
+        m != NULL && conn->attached_reign == conn->reign &&
+        (m->fields.durability == 0 || m->redriven_us != 0 || stay_may_be_undone(s));
+    if (m == NULL || (m->admin_tries == 0 && !is_explained))
+        sim_violation(s, "a notice of what no administrator did");
+    m->noticed_conn = conn->number;
 }
 
 void
@@ -413,9 +479,6 @@ checker_emitted(struct checker *k,
         else
             copy_emitted(s, conn, d);
     } else if (parcel->kind == PARCEL_NOTICE) {
-        const struct notice *n = (const struct notice *)(const void *)parcel;
-        const struct known *m = checker_by_id(k, &n->id);
-        if (m == NULL || m->admin_tries == 0)
-            sim_violation(s, "a notice of what no administrator did");
+        check_notice(k, s, conn, (const struct notice *)(const void *)parcel);
     }
 }

@@ -1,7 +1,7 @@
 /* Checker: what clients were told, compared with what happens.
  *
- * It works in order of virtual time and judges a parcel at the moment it leaves its
- * node for a client that still listens: what has left is a promise. In MODE_KILLS
+ * It works in order of virtual time and judges a parcel at the moment it leaves a
+ * broker for a client that still listens (words.h): that is a promise. In MODE_KILLS
  * everything counts that has durability 1 or 2. In MODE_CHAOS a machine crash may undo
  * what was only written: there a message counts when its durability is 2, and what a
  * session holds does not count. The checks are those of the drills:
@@ -33,6 +33,7 @@ struct known {
     struct map_node in_ids; /* has_id */
     struct list holdings;   /* sessions that have it, by what their clients know */
     uint64_t key;
+    uint64_t body_key; /* the same, but of a twin: that of its publish */
     struct uuid id;
     struct uuid floor; /* ids told before it was sent are not above this */
     uint64_t sent_us;
@@ -43,6 +44,11 @@ struct known {
     uint64_t last_chain; /* to whom it was sent last, when, and on which connection */
     uint64_t last_us;
     uint64_t last_conn;
+    uint64_t last_reign;
+    uint64_t got_conn;     /* whose client has been given it and has it still, or 0 */
+    uint64_t noticed_conn; /* the last one that was to be told that it is taken away */
+    uint32_t asks;         /* how often brokers were asked to publish it */
+    uint32_t twins;        /* other messages that came of that */
     struct message_fields fields; /* as published */
     uint32_t tries;               /* settles of any kind, sent and not refused */
     uint32_t dead_tries;          /* of these, into the DLQ */
@@ -60,9 +66,10 @@ struct known {
 struct chain {
     struct list held;
     uint32_t held_count;
-    uint32_t bound;  /* it holds no more than so many */
-    uint32_t most;   /* its highest capacity ever */
-    uint32_t doubts; /* resumes without a reply since the last with one */
+    uint32_t bound;    /* it holds no more than so many */
+    uint64_t bound_us; /* when that was asked for */
+    uint32_t most;     /* its highest capacity ever */
+    uint32_t doubts;   /* resumes without a reply since the last with one */
     uint64_t number;
     struct uuid id;
     struct uuid next_id; /* told, not received yet */
@@ -98,6 +105,10 @@ struct known *checker_pick(struct checker *k, struct sim *s, bool is_dead);
 void checker_redriven(struct sim *s, struct known *m);
 /* The op is about to be sent. */
 void checker_try(struct checker *k, const struct op *op);
+/* A parcel reaches a broker. */
+void checker_asked(struct checker *k, struct sim *s, const struct parcel *parcel);
+/* The reply that was judged is lost with its leader, and there will be another. */
+void checker_ask_again(struct sim *s, const struct sim_conn *conn, const struct op *op);
 /* No reply will come. */
 void checker_unknown(struct checker *k, struct sim_client *c, const struct op *op);
 /* A parcel leaves for a client that listens. */
@@ -112,7 +123,8 @@ checker_new_chain(struct checker *k, const struct uuid *id, uint32_t capacity);
 void checker_end_chain(struct checker *k,
                        struct sim_client *c); /* without one: nothing */
 void checker_logged_in(struct chain *chain);  /* the reply has arrived */
-void checker_set_capacity(const struct sim *s, struct chain *chain, uint32_t capacity);
+void
+checker_set_capacity(const struct sim *s, struct chain *chain, const struct op *op);
 struct holding *checker_holding(const struct chain *chain, const struct known *m);
 bool checker_is_held(const struct holding *h, const struct sim_conn *conn);
 void checker_let_go(struct holding *h);
@@ -150,8 +162,9 @@ void checker_told(struct checker *k,
 
 /* checker.c, for these */
 bool checker_is_sure(const struct sim *s, const struct known *m);
-/* m has that id: once and for all. */
-void
+/* m has that id: once and for all. Gives m, or its twin: the message of that id, where a
+ * publish may be carried out again because nothing is left of the first time. */
+struct known *
 checker_bind(struct checker *k, struct sim *s, struct known *m, const struct uuid *id);
 struct known *checker_by_id(const struct checker *k, const struct uuid *id);
 void checker_body(struct sim *s, const struct known *m, const struct blob *body);
@@ -203,7 +216,9 @@ struct histories *histories_new(void);
 void histories_free(struct histories *h);
 struct histories *checker_histories(struct checker *k);
 void checker_node(struct checker *k, struct sim *s, struct sim_node *n);
-/* The same, of all nodes; and again later. */
+/* Its broker lets something out (checker_stay.c). */
+void checker_silent(struct sim *s, struct sim_node *n);
+/* checker_node() of all nodes; and again later. */
 void checker_look(struct checker *k, struct sim *s);
 /* Its state is exactly what is committed: compared with others at that index. */
 void checker_digest(struct checker *k, struct sim *s, struct sim_node *n);

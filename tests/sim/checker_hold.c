@@ -49,11 +49,12 @@ checker_logged_in(struct chain *chain)
 /* The reply has arrived: what was given before has arrived before, unless it is paced.
  */
 void
-checker_set_capacity(const struct sim *s, struct chain *chain, uint32_t capacity)
+checker_set_capacity(const struct sim *s, struct chain *chain, const struct op *op)
 {
-    if (capacity > chain->most)
-        chain->most = capacity;
-    chain->bound = s->is_paced ? chain->most : capacity;
+    if (op->capacity > chain->most)
+        chain->most = op->capacity;
+    chain->bound = s->is_paced ? chain->most : op->capacity;
+    chain->bound_us = op->sent_us;
 }
 
 struct holding *
@@ -84,7 +85,7 @@ checker_hold(struct checker *k, struct sim_client *c, struct known *m)
     struct holding *h = mem_calloc(1, sizeof *h);
     h->message = m;
     h->chain = chain;
-    h->reign = c->conn->reign;
+    h->reign = m->last_reign;
     if (m->last_chain != chain->number)
         h->stolen_us = m->last_us;
     list_push_back(&chain->held, &h->in_chain);
@@ -102,6 +103,9 @@ check_capacity(struct sim *s, const struct sim_client *c)
         if (checker_is_held(h, c->conn) && h->message->admin_tries == 0)
             count++;
     }
+    /* What was given before a capacity fell, and lost with a leader, comes behind the reply. */
+    if (c->conn->attached_reign != 0 && c->chain->bound_us <= c->conn->reign_us)
+        c->chain->bound = c->chain->most;
     if (s->options.mode == MODE_KILLS && count > c->chain->bound)
         sim_violation(s, "capacity: client %u holds %u, its capacity is %u", c->id,
                       count, c->chain->bound);
@@ -113,7 +117,7 @@ checker_got(struct checker *k,
             struct sim_client *c,
             const struct delivery *d)
 {
-    struct known *m = checker_by_body(k, s, d->body);
+    struct known *m = checker_by_id(k, &d->id);
     if (c->chain == NULL)
         return NULL;
     if (m->gone != GONE_NOT)
@@ -141,7 +145,8 @@ checker_prove(struct sim *s, const struct chain *chain, uint64_t sent_us)
         return;
     LIST_FOREACH (node, &chain->held) {
         const struct holding *h = CONTAINER_OF(node, struct holding, in_chain);
-        if (h->stolen_us != 0 && h->stolen_us < sent_us)
+        if (h->stolen_us != 0 && h->stolen_us < sent_us &&
+            !(s->is_newest && h->message->noticed_conn == chain->conn))
             sim_violation(s,
                           "one-holder: m%llu is held by session %llu and was given to "
                           "another at %llu us",
@@ -185,7 +190,8 @@ checker_replayed(struct sim *s, const struct sim_conn *conn)
         return;
     LIST_FOREACH (node, &chain->held) {
         const struct holding *h = CONTAINER_OF(node, struct holding, in_chain);
-        if (h->replay_conn == conn->number && h->message->admin_tries == 0)
+        if (h->replay_conn == conn->number && h->message->admin_tries == 0 &&
+            (h->message->fields.durability > 0 || h->reign == conn->reign))
             sim_violation(s,
                           "replay-complete: m%llu was held by session %llu and is not "
                           "sent again",
@@ -203,6 +209,12 @@ has_expired(const struct sim *s, const struct sim_conn *old)
     /* A new leader has saved it, whatever the old one believes. */
     if (old->reign < s->reign_count && s->reigns[old->reign + 1].began_us < saved_us)
         saved_us = s->reigns[old->reign + 1].began_us;
+    /* Those that it was attached to since may not have got that into the log. */
+    if (s->is_newest && old->doubt_us != 0 && old->doubt_us < saved_us)
+        saved_us = old->doubt_us;
+    if (s->is_newest && old->heard_reign < s->reign_count &&
+        s->reigns[old->heard_reign + 1].began_us < saved_us)
+        saved_us = s->reigns[old->heard_reign + 1].began_us;
     return s->now_us > saved_us + limit_us;
 }
 
@@ -220,8 +232,8 @@ checker_not_resumed(struct checker *k,
     (void)k;
     s->counts.resumes_refused++;
     if (s->options.mode != MODE_KILLS || !chain->has_received || chain->doubts >= 2 ||
-        (chain->doubts == 1 && chain->doubt_reign == conn->reign) || is_open ||
-        has_expired(s, old))
+        (chain->doubts == 1 && (s->is_newest || chain->doubt_reign == conn->reign)) ||
+        is_open || has_expired(s, old))
         return;
     sim_violation(s,
                   "resume-works: session %llu of client %u: the node knew its end at "

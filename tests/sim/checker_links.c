@@ -5,13 +5,15 @@
  *  gone        or that was finished or taken;
  *  counted     no two deliveries of a message that are seen have the same count, and none
  *              one above the cap;
- *  given-back  a link of an earlier leader is not kept, and in the end there is none;
+ *  given-back  a link of an earlier leader waits for its node no longer than LIMIT_STAY_MS,
+ *              and in the end there is none;
  *  no-loss     what nobody has tried to finish is there, unless links may take,
  *  sent-once   and only once, however often it was sent.
  *
  * Times to live are in checker_order.c. */
 #include "base/mem.h"
 #include "client.h"
+#include "words.h"
 
 #include <string.h>
 
@@ -56,28 +58,42 @@ told_delivery(struct sim *s, const struct sim_conn *conn, const struct delivery 
     const struct sim_conn *holder = sim_conn_find(s, m->holder);
     sim_say(s, "n%u -> c%u: l%llu, delivery %u", conn->node, conn->client, number,
             d->deliveries);
-    if (conn->emitted > l->limit)
-        sim_violation(s, "credit: client %u is sent l%llu without", conn->client,
-                      number);
-    if (holder != NULL && holder->is_server_open && holder->node == conn->node &&
-        holder->reign == conn->reign)
+    bool is_kept = m->holder_reign == conn->reign ||
+                   (m->has_passed && !stay_may_be_undone(s) && holder != NULL &&
+                    holder->heard_reign == conn->reign);
+    if (holder != NULL && holder->is_server_open && holder->learned_us == 0 &&
+        holder->reign == conn->reign && is_kept)
         sim_violation(s, "one-link: l%llu is held by client %u", number,
                       holder->client);
     if (m->is_gone)
         sim_violation(s, "gone: l%llu was finished and is given again", number);
     m->is_gone = l->is_taking;
     m->holder = conn->number;
+    m->holder_reign = conn->reign;
+    m->has_passed = false;
     s->counts.linked++;
 }
 
+void
+links_passed(struct sim *s, const struct sim_conn *conn, const struct delivery *d)
+{
+    unsigned long long number = get_u64(d->body->data);
+    struct linked *m = links_message(s, number);
+    if (conn->emitted > s->clients[conn->client].link.limit)
+        sim_violation(s, "credit: client %u is sent l%llu without", conn->client,
+                      number);
+    m->has_passed = m->has_passed || m->holder == conn->number;
+}
+
+/* until_ms: those without a connection may wait until then; 0: there may be none at all. */
 static void
-check_given_back(struct sim *s, const struct state *state, uint64_t grace_ms)
+check_given_back(struct sim *s, const struct state *state, uint64_t until_ms)
 {
     const struct queue *q = state_queue_by_name(state, slice_from_text(LINKS_QUEUE));
     for (struct tree_node *n = q == NULL ? NULL : tree_first(&q->line); n != NULL;
          n = tree_next(n)) {
         const struct session *x = CONTAINER_OF(n, struct session, in_line);
-        if (grace_ms == 0 || (x->is_saved && state->stamp_ms > x->saved_ms + grace_ms))
+        if (until_ms == 0 || (x->is_saved && state->stamp_ms > until_ms))
             sim_violation(s, "given-back: link %llu is over and still there",
                           (unsigned long long)x->number);
     }
@@ -97,7 +113,9 @@ links_told(struct sim *s, const struct sim_conn *conn, const struct parcel *parc
         return;
     if (parcel->kind == PARCEL_PUBLISH) {
         bind_id(s, number, &r->reply.id)->is_confirmed = true;
-        check_given_back(s, replica_state(s->nodes[conn->node].replica), 1000);
+        if (!conn->is_from_log)
+            check_given_back(s, replica_state(s->nodes[conn->leader].replica),
+                             s->reigns[conn->reign].began_ms + LIMIT_STAY_MS + 1000);
     }
     if (parcel->kind == PARCEL_SETTLE && r->settle.outcome <= OUTCOME_ACK)
         links_message(s, number)->is_gone = true;

@@ -212,7 +212,7 @@ check_key(struct sim *s,
           const struct pulled *m,
           uint64_t begin_ms)
 {
-    const struct state *state = replica_state(s->nodes[conn->node].replica);
+    const struct state *state = replica_state(s->nodes[conn->leader].replica);
     const struct queue *q = state_queue_by_name(state, slice_from_text(PULL_QUEUE));
     bool is_ordered = pull_world(s).key_mode == KEY_MODE_ORDERED;
     bool is_limited = pull_world(s).key_mode == KEY_MODE_LIMIT &&

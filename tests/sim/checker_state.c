@@ -169,7 +169,8 @@ __wrap_entry_add(struct bytes *out, const struct record *record)
     if (!checker_world()->is_newest && !is_of_first_level(record))
         sim_violation(checker_world(), "level: a record of type %u is too new",
                       record->type);
-    __real_entry_add(out, record);
+    if (record->type != RECORD_RECEIPTS || !mutant_breaks(BROKEN_RECEIPT))
+        __real_entry_add(out, record);
 }
 
 /* --- service --- */
@@ -334,8 +335,8 @@ check_tree(struct checker *k, struct sim *s, const struct tree *tree)
 {
     for (struct tree_node *t = tree_first(tree); t != NULL; t = tree_next(t)) {
         const struct message *found = CONTAINER_OF(t, struct message, in_ids);
-        struct known *m = checker_by_body(k, s, found->body);
-        checker_bind(k, s, m, &found->id);
+        struct known *m =
+            checker_bind(k, s, checker_by_body(k, s, found->body), &found->id);
         checker_message(s, m, found->body, &found->fields);
         check_there(s, m, found);
     }

@@ -1,6 +1,7 @@
 /* Checker: what a reply says, judged when it leaves its node. */
 #include "checker.h"
 #include "client.h"
+#include "words.h"
 
 #include <assert.h>
 #include <string.h>
@@ -80,8 +81,9 @@ told_settle(struct sim *s,
     /* An administrator took it and gave it back while its holder was away, and the ack
      * was on its way when that was known. */
     bool is_returned = op->sent_us <= m->redriven_us;
+    bool has_died = m->fields.durability == 0 && m->last_reign != conn->reign;
     if (s->options.mode == MODE_KILLS && op->was_held && m->admin_tries == 0 &&
-        !is_returned)
+        !is_returned && !has_died)
         sim_violation(s, "hold-kept: m%llu (d%u): 301 for client %u, which holds it",
                       key_of(m), m->fields.durability, conn->client);
 }
@@ -272,7 +274,7 @@ told_no_room(struct sim *s, struct known *m)
     bool is_any_full = false;
     for (uint32_t i = 1; i <= s->node_count; i++)
         is_any_full = is_any_full || sim_disk_was_full(s->nodes[i].disk);
-    if (!is_any_full || m->fields.durability == 0 || m->has_id)
+    if (!is_any_full || m->fields.durability == 0 || (m->has_id && m->asks == 1))
         sim_violation(s, "no-room: m%llu (d%u) is refused%s", key_of(m),
                       m->fields.durability,
                       is_any_full ? "" : ", and no disk was full");
@@ -413,8 +415,10 @@ checker_told(struct checker *k,
     op->is_told = true;
     sim_say(s, "n%u -> c%u: %s of m%llu: %u", conn->node, c->id, name_of(op),
             op->message == NULL ? 0 : key_of(op->message), r->reply.code);
-    if (r->parcel.kind != PARCEL_LOGIN)
+    if (r->parcel.kind != PARCEL_LOGIN && !conn->is_from_log) {
         checker_replayed(s, conn);
+        stay_check_owed(s, conn, op->sent_us);
+    }
     switch (op->kind) {
     case OP_LOGIN:
         told_login(k, s, conn, op, &r->reply);

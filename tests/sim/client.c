@@ -170,6 +170,7 @@ take_parcel(struct sim *s, struct sim_client *c, const struct parcel *parcel)
         (c->kind == CLIENT_TOPIC ? topics_got : pull_got)(
             s, c, (const struct call *)(const void *)parcel);
         break;
+    case PARCEL_ATTACH:
     case PARCEL_CLOSED:
     case PARCEL_PROGRESS:
         sim_violation(s, "client %u was sent a signal", c->id);

@@ -83,8 +83,9 @@ struct sim_client {
     struct pull_client pull;
     struct link_client link;
     struct topic_client topic;
-    uint64_t copy_number; /* copy publisher: published on this connection */
-    uint64_t copies_conn; /* copy subscriber: copies is about this connection */
+    uint64_t copy_number;  /* copy publisher: published on this connection */
+    uint64_t copies_conn;  /* copy subscriber: copies is about this connection */
+    uint64_t copies_reign; /* and this reign: at a failover some are lost or repeated */
     struct copy_mark copies[SIM_CLIENTS_MAX]; /* by client: the last that was sent */
 };
 

@@ -42,9 +42,10 @@ copy_emitted(struct sim *s, const struct sim_conn *conn, const struct delivery *
     uint32_t from;
     if (!read_body(d, &mark, &from) || c->kind != CLIENT_COPY_SUBSCRIBER)
         sim_violation(s, "copy: client %u is sent what nobody published", c->id);
-    if (c->copies_conn != conn->number) {
+    if (c->copies_conn != conn->number || c->copies_reign != conn->reign) {
         memset(c->copies, 0, sizeof c->copies);
         c->copies_conn = conn->number;
+        c->copies_reign = conn->reign;
     }
     const struct copy_mark *last = &c->copies[from];
     /* What an older connection had sent may arrive after its successor's first. */

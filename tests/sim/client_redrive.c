@@ -63,8 +63,9 @@ rotate(struct sim_node *n, const struct known *m)
                                    .keep_until_ms = broker_cluster_time_ms(b) + 500};
     uint64_t batch = 0;
     put_u64(set.login.salt, m->key);
-    if (broker_level(b) >= HF_LEVEL_KEPT_LOGINS && m->key % 2 == 0)
-        (void)!broker_set_login(b, slice_from_text("demo"), &set, &batch);
+    if (broker_level(b) >= HF_LEVEL_KEPT_LOGINS && m->key % 2 == 0 &&
+        broker_set_login(b, slice_from_text("demo"), &set, &batch) == ST_OK)
+        n->sim->rotated_us[set.role] = n->sim->now_us;
 }
 
 /* The same with access keys, which come, change and go. */

@@ -177,7 +177,7 @@ subscriber_reply(struct sim *s,
             plan(s, c, CONTAINER_OF(node, struct holding, in_chain)->message);
     }
     if (op->kind == OP_CAPACITY && c->chain != NULL)
-        checker_set_capacity(s, c->chain, op->capacity);
+        checker_set_capacity(s, c->chain, op);
     if (op->kind == OP_SETTLE && r->reply.code == FAILURE_NACK) {
         checker_hold(s->checker, c, op->message);
         settle_in(s, c, op->message, 1000);

@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "checker.h"
+#include "words.h"
 
 #include <assert.h>
 
@@ -25,7 +26,10 @@ conn_new(struct sim *s, uint32_t client, const struct sim_node *n, uint32_t rela
     s->conns[s->conn_count++] = c;
     c->number = s->conn_count;
     c->client = client;
-    c->node = n->id;
+    c->node = c->leader = n->id;
+    c->opened_us = s->now_us;
+    list_init(&c->answers);
+    list_init(&c->news);
     c->relay = relay;
     c->reign = n->reign;
     c->is_client_open = c->is_server_open = true;
@@ -38,6 +42,10 @@ sim_conn_open(struct sim *s, uint32_t client)
     struct sim_node *n = &s->nodes[sim_range(s, 1, s->node_count)];
     if (!n->is_alive || n->is_dying || s->now_us < n->paused_until_us)
         return NULL;
+    if (s->is_newest)
+        return s->has_queue && replica_welcome(n->replica) == REPLICA_SERVES
+                   ? conn_new(s, client, n, 0)
+                   : NULL;
     if (n->is_serving)
         return conn_new(s, client, n, 0);
     uint64_t id = n->known_leader;
@@ -53,9 +61,26 @@ sim_conn_open(struct sim *s, uint32_t client)
 void
 sim_conns_free(struct sim *s)
 {
-    for (uint64_t i = 0; i < s->conn_count; i++)
+    for (uint64_t i = 0; i < s->conn_count; i++) {
+        words_forget(s->conns[i]);
         mem_free(s->conns[i]);
+    }
     mem_free(s->conns);
+}
+
+bool
+sim_conn_listens(const struct sim_conn *c)
+{
+    return c->is_client_open && c->is_server_open && !c->is_stuck && !c->is_ending;
+}
+
+void
+sim_conn_learned(struct sim *s, struct sim_conn *c)
+{
+    if (c->learned_us == 0)
+        c->learned_us = s->now_us;
+    if (c->doubt_us == 0)
+        c->doubt_us = s->now_us;
 }
 
 /* 0: it cannot pass the relay. */
@@ -150,6 +175,8 @@ sim_conn_send(struct sim *s, struct sim_conn *c, struct parcel *parcel)
     assert(parcel->conn == c->number && c->is_client_open);
     if (parcel->kind == PARCEL_LOGIN || parcel->kind == PARCEL_CALL)
         c->has_login = true;
+    if (parcel->kind == PARCEL_LOGIN)
+        c->role = CONTAINER_OF(parcel, struct request, parcel)->login->role;
     uint64_t way = way_us(s, c);
     if (way == 0)
         get_stuck(s, c);
@@ -177,12 +204,12 @@ sim_conns_admit(struct sim *s, const struct sim_node *n, const struct parcel *p)
 {
     struct sim_conn *c = sim_conn_find(s, p->conn);
     assert(c != NULL && c->node == n->id);
-    if (!c->is_server_open || c->reign != n->reign)
+    if (!c->is_server_open || (!s->is_newest && c->reign != n->reign))
         return false;
-    if (p->kind == PARCEL_CLOSED) {
-        c->learned_us = s->now_us;
+    if (p->kind == PARCEL_CLOSED && !s->is_newest)
+        sim_conn_learned(s, c);
+    if (p->kind == PARCEL_CLOSED)
         c->is_server_open = false;
-    }
     return true;
 }
 
@@ -281,14 +308,14 @@ ends_it(const struct parcel *parcel)
     return ((const struct request *)(const void *)parcel)->reply.after != AFTER_NOTHING;
 }
 
-void
-sim_conns_deliver(struct sim *s, struct sim_node *n, struct parcel *parcel)
+static void
+deliver(struct sim *s, struct sim_node *n, struct parcel *parcel)
 {
     struct sim_conn *c = sim_conn_find(s, parcel->conn);
     if (c == NULL || c->node != n->id)
         sim_violation(s, "node %u speaks on connection %llu, which it has not", n->id,
                       (unsigned long long)parcel->conn);
-    if (!c->is_server_open || c->reign != n->reign) {
+    if (!c->is_server_open || c->is_ending) {
         parcel_free(parcel);
         return;
     }
@@ -299,7 +326,7 @@ sim_conns_deliver(struct sim *s, struct sim_node *n, struct parcel *parcel)
         get_stuck(s, c);
     bool is_end = ends_it(parcel);
     if (c->is_client_open && !c->is_stuck) {
-        checker_emitted(s->checker, s, c, parcel);
+        words_passed(s, c, parcel);
         sim_push(s, later(&c->down_free_us, s->now_us + way),
                  &(struct sim_event){.type = EVENT_PARCEL,
                                      .target = c->client,
@@ -311,11 +338,22 @@ sim_conns_deliver(struct sim *s, struct sim_node *n, struct parcel *parcel)
     if (!is_end)
         return;
     /* The net thread closes it and tells the broker, as always. */
+    c->is_ending = true;
     if (!c->is_stuck)
         push_closed(s, c);
     if (c->is_client_open && !c->is_stuck)
         push_hangup(s, c, later(&c->down_free_us, s->now_us + sim_range(s, 50, 2000)));
     c->is_stuck = c->is_stuck || !c->is_client_open;
+}
+
+void
+sim_conns_deliver(struct sim *s, struct sim_node *n, struct mail_chain *chain)
+{
+    for (struct mail *mail = chain->first, *next; mail != NULL; mail = next) {
+        next = mail->next;
+        deliver(s, n, CONTAINER_OF(mail, struct parcel, mail));
+    }
+    *chain = (struct mail_chain){NULL, NULL};
 }
 
 bool

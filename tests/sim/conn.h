@@ -1,6 +1,7 @@
 /* Connections of clients: from a client, through a relaying node or not, to the node
  * that serves it. Both directions keep their order. Either end may let go; the other
- * learns it later. */
+ * learns it later. In seeds of the newest level nobody relays: any node serves it, under
+ * one leader after the other. */
 #ifndef HF_SIM_CONN_H
 #define HF_SIM_CONN_H
 
@@ -11,7 +12,8 @@ struct sim_conn {
     uint32_t client;
     uint32_t node;       /* that serves it */
     uint32_t relay;      /* that passes it on, 0 = none */
-    uint64_t reign;      /* of node, when it began */
+    uint32_t leader;     /* whose state its last word is judged by */
+    uint64_t reign;      /* the last one that has had to do with it */
     bool is_client_open; /* the client has not let go, and does not know better */
     bool is_server_open; /* the node has not let go, and does not know better */
     bool is_stuck;       /* nothing passes any more */
@@ -27,11 +29,30 @@ struct sim_conn {
     uint64_t reported_bytes;
     uint64_t learned_us; /* when the broker was told of its end, 0 = not yet */
     uint64_t ended_us;   /* when the node ended it, 0 = it did not */
+    /* checker_words.c and checker_stay.c */
+    struct list answers; /* words on their way: those that can have receipts, */
+    struct list news;    /* and the others */
+    enum login_role role;
+    uint64_t opened_us;
+    uint64_t reign_us;       /* since when it is of that reign */
+    uint64_t doubt_us;       /* when any broker first took it for ended, 0 = none has */
+    uint64_t heard_reign;    /* the last one of which a word has passed, */
+    uint64_t attached_reign; /* that it was attached to, */
+    uint64_t closed_reign;   /* and whose broker has closed it */
+    struct known *owed;      /* the last message that was lost on its way, */
+    uint64_t owed_reign;     /* and in which reign */
+    bool is_ending;          /* its node has been told to close it */
+    bool was_given_up;       /* with its node, by a leader */
+    bool is_from_log;        /* the word that is being judged was never let out */
 };
 
 /* By a random node. NULL: refused. */
 struct sim_conn *sim_conn_open(struct sim *s, uint32_t client);
 struct sim_conn *sim_conn_find(const struct sim *s, uint64_t number); /* or NULL */
+/* Both ends have it, and something passes. Once false, always false. */
+bool sim_conn_listens(const struct sim_conn *c);
+/* The broker of its reign takes it for ended. */
+void sim_conn_learned(struct sim *s, struct sim_conn *c);
 /* A request on its way up; takes it. */
 void sim_conn_send(struct sim *s, struct sim_conn *c, struct parcel *parcel);
 /* The client lets go. */

@@ -12,8 +12,10 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/checker_pull.c \
 	tests/sim/checker_run.c \
 	tests/sim/checker_state.c \
+	tests/sim/checker_stay.c \
 	tests/sim/checker_told.c \
 	tests/sim/checker_topics.c \
+	tests/sim/checker_words.c tests/sim/words.h \
 	tests/sim/client.c tests/sim/client.h \
 	tests/sim/client_admin.c \
 	tests/sim/client_copy.c \
@@ -32,6 +34,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/mutant.c tests/sim/mutant.h \
 	tests/sim/mutant_links.c \
 	tests/sim/mutant_pull.c \
+	tests/sim/mutant_stay.c \
 	tests/sim/mutant_topics.c \
 	tests/sim/mutant_wrap.c \
 	tests/sim/nemesis.c \
@@ -52,7 +55,8 @@ tests_sim_holdfast_sim_CPPFLAGS = $(AM_CPPFLAGS) \
 	-DLIMIT_LOG_CACHE_BYTES=32768u -DLIMIT_TRAILING_BYTES=4096u \
 	-DRLOG_INFLIGHT_ENTRIES=64 -DRLOG_PEER_WINDOW_BYTES=16384u \
 	-DRLOG_UNCOMMITTED_ENTRIES=256 -DRLOG_UNCOMMITTED_BYTES=262144u \
-	-DRLOG_APPLY_ENTRIES=64 -DRLOG_APPLY_BYTES=32768u
+	-DRLOG_APPLY_ENTRIES=64 -DRLOG_APPLY_BYTES=32768u \
+	-DLIMIT_LOAN_BYTES=128 -DLIMIT_CHANNEL_BYTES=4096u -DLIMIT_CHANNEL_FRAME_BYTES=512u
 tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=broker_take_batch,--wrap=reply_id,--wrap=batch_barrier,--wrap=clock_tick \
 	-Wl,--wrap=journal_note,--wrap=state_apply,--wrap=state_epoch,--wrap=queue_publish \
@@ -61,11 +65,14 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=run_takes,--wrap=run_set,--wrap=runners_begin,--wrap=timer_set \
 	-Wl,--wrap=filter_passes,--wrap=queue_replay,--wrap=feeder_replay,--wrap=topic_undo \
 	-Wl,--wrap=subscription_takes,--wrap=subscription_defaults \
+	-Wl,--wrap=broker_handle,--wrap=broker_attach,--wrap=broker_take_parcels,--wrap=broker_await_gateways \
+	-Wl,--wrap=receipts_note,--wrap=receipts_note_taken,--wrap=receipts_write,--wrap=receipts_close_origin,--wrap=session_attach \
+	-Wl,--wrap=gateway_recover,--wrap=gateway_receive,--wrap=channel_receive \
 	-Wl,--wrap=entry_add,--wrap=batch_add_session \
 	-Wl,--wrap=link_credit,--wrap=link_detach,--wrap=settle_message,--wrap=publish_handle,--wrap=trail_set_text \
 	-Wl,--wrap=message_assign,--wrap=message_move,--wrap=waiting_ready,--wrap=keys_ready
 tests_sim_holdfast_sim_LDADD = tests/sim/libsmall.a $(BROKER_LIBS) $(RAFT_LIBS)
 
 check_LIBRARIES += tests/sim/libsmall.a
-tests_sim_libsmall_a_SOURCES = $(src_replica_libreplica_a_SOURCES) $(src_archive_libarchive_a_SOURCES) $(raft_librlog_a_SOURCES)
+tests_sim_libsmall_a_SOURCES = $(src_replica_libreplica_a_SOURCES) $(src_gateway_libgateway_a_SOURCES) $(src_archive_libarchive_a_SOURCES) $(raft_librlog_a_SOURCES)
 tests_sim_libsmall_a_CPPFLAGS = $(tests_sim_holdfast_sim_CPPFLAGS)

@@ -27,6 +27,8 @@ struct link_client {
 struct linked {
     struct uuid id;
     uint64_t holder; /* the connection that was sent it and has said nothing, or 0 */
+    uint64_t holder_reign; /* in which it was sent */
+    bool has_passed;       /* its node has given it to that client */
     uint32_t
         counts_seen; /* a bit for each count of deliveries that a client has seen */
     bool is_confirmed;
@@ -42,9 +44,11 @@ void links_got(struct sim *s, struct sim_client *c, const struct parcel *parcel)
 bool links_may_take(const struct sim *s); /* in this world */
 uint64_t links_new(struct sim *s);
 struct linked *links_message(struct sim *s, uint64_t number);
-/* A parcel leaves its node for a client that listens. */
+/* A parcel leaves a broker for a client that listens. */
 void
 links_told(struct sim *s, const struct sim_conn *conn, const struct parcel *parcel);
+/* A delivery leaves the client's node. */
+void links_passed(struct sim *s, const struct sim_conn *conn, const struct delivery *d);
 /* A delivery has reached the client's program. */
 void links_seen(struct sim *s, const struct delivery *d);
 void links_finish(struct sim *s, const struct state *state);

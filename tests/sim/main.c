@@ -213,6 +213,13 @@ print_counts(const struct sim_counts *c)
                  (unsigned long long)c->moved, (unsigned long long)c->linked);
     (void)printf("topics: %llu messages received, %llu of them replayed\n",
                  (unsigned long long)c->of_topics, (unsigned long long)c->replayed);
+    (void)printf("staying: attached %llu, answers from the log %llu, asked again %llu "
+                 "(published again %llu), closed by their node %llu; frames with loans "
+                 "%llu, later parts of frames %llu\n",
+                 (unsigned long long)c->attached, (unsigned long long)c->recovered,
+                 (unsigned long long)c->asked_again, (unsigned long long)c->twins,
+                 (unsigned long long)c->closed, (unsigned long long)c->loans,
+                 (unsigned long long)c->parts);
     print_faults(c);
 }
 

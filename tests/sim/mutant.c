@@ -10,6 +10,13 @@
     "0 durable - 3000 2, 2000 mark leader, 2000 isolate m2 3000, 2600 flip m1 100, "   \
     "2600/installed kill m0 8000, 2600/installed uncut -"
 
+/* One follower after the other does not hear its leader, which then dies. */
+#define PLAN_UNHEARD                                                                   \
+    "1500 cut leader>f1 250, 1750 kill leader 100, 3000 cut leader>f1 250, "           \
+    "3250 kill leader 100, 4500 cut leader>f1 250, 4750 kill leader 100, "             \
+    "6000 cut leader>f1 250, 6250 kill leader 100, 7500 cut leader>f1 250, "           \
+    "7750 kill leader 100"
+
 static const struct mutant mutants[] = {
     /* The ordering rules of the log (docs/raft.md). R5 and R6 are not here: what waits
      * is only a range of indexes of a log that a leader does not change, and what was
@@ -250,6 +257,37 @@ static const struct mutant mutants[] = {
     {.name = "catalogue",
      .what = "a rollback leaves a segment's checksum wrong",
      .broken = BROKEN_CATALOGUE},
+    /* Clients that stay. */
+    {.name = "receipt", .what = "no receipts are written", .broken = BROKEN_RECEIPT},
+    {.name = "apart",
+     .what = "a receipt is in a later entry than its records",
+     .broken = BROKEN_APART},
+    {.name = "kept",
+     .what = "answers that needed no record are not written",
+     .broken = BROKEN_KEPT},
+    {.name = "reign",
+     .what = "frames of an old reign are taken",
+     .broken = BROKEN_REIGN,
+     .plan = "0 twice - 9000 300, 2000 kill leader 300, 4000 kill leader 300, 6000 "
+             "kill leader 300"},
+    {.name = "frame", .what = "a channel takes a frame twice", .broken = BROKEN_FRAME},
+    {.name = "blind",
+     .what = "who may have missed receipts by a snapshot stays",
+     .broken = BROKEN_BLIND,
+     .plan = "1000 mark leader, 1500 cut m0>m1 1500, 3000 kill m0 2000"},
+    {.name = "resend",
+     .what = "an attached session is sent all again",
+     .broken = BROKEN_RESEND},
+    {.name = "unsent",
+     .what = "an attached session is not sent what it has missed",
+     .broken = BROKEN_UNSENT},
+    {.name = "await",
+     .what = "links do not wait for their node",
+     .broken = BROKEN_AWAIT},
+    {.name = "taken",
+     .what = "a link takes a message without a receipt",
+     .broken = BROKEN_TAKEN,
+     .plan = PLAN_UNHEARD},
 };
 
 size_t

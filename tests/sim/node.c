@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "checker.h"
 #include "queue/level.h"
+#include "words.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -36,7 +37,13 @@ begin_reign(struct sim *s, struct sim_node *n)
         s->reign_capacity = s->reign_capacity == 0 ? 64 : s->reign_capacity * 2;
         s->reigns = mem_realloc(s->reigns, s->reign_capacity * sizeof *s->reigns);
     }
-    s->reigns[n->reign] = (struct sim_reign){.began_us = s->now_us};
+    struct rlog_status log;
+    rlog_get_status(replica_rlog(n->replica), &log);
+    s->reigns[0] = (struct sim_reign){.term = 0}; /* of connections that had none */
+    s->reigns[n->reign] = (struct sim_reign){
+        .began_us = s->now_us,
+        .term = log.term,
+        .began_ms = broker_cluster_time_ms(replica_broker(n->replica))};
     s->counts.reigns++;
     sim_log(s, "n%u cluster time is %lld ms behind", n->id,
             (long long)(1790000000000 + s->now_us / 1000) -
@@ -52,6 +59,14 @@ end_reign(struct sim *s, struct sim_node *n)
     n->reign = 0;
 }
 
+uint64_t
+sim_reign_over_us(const struct sim *s, uint64_t reign)
+{
+    uint64_t ended_us = s->reigns[reign].ended_us;
+    uint64_t next_us = s->reigns[reign + 1].began_us;
+    return ended_us != 0 && ended_us < next_us ? ended_us : next_us;
+}
+
 static void
 route_cb(void *ctx, bool is_serving, uint64_t leader)
 {
@@ -63,7 +78,8 @@ route_cb(void *ctx, bool is_serving, uint64_t leader)
         begin_reign(s, n);
     if (!is_serving && n->is_serving) {
         end_reign(s, n);
-        sim_conns_hang_up(s, n, false);
+        if (!s->is_newest)
+            sim_conns_hang_up(s, n, false);
     }
     n->is_serving = is_serving;
     if (leader != old_leader)
@@ -101,6 +117,7 @@ event_cb(void *ctx, const char *event, const char *fields)
     struct sim_node *n = ctx;
     struct sim *s = n->sim;
     sim_log(s, "n%u %s %s", n->id, event, fields);
+    stay_event(s, n, event, fields);
     if (strcmp(event, "leader.elected") == 0)
         elected(s, n);
     if (strcmp(event, "snapshot.encoded") == 0)
@@ -184,7 +201,7 @@ sim_node_start(struct sim *s, struct sim_node *n)
     n->is_alive = true;
     n->is_dying = false;
     n->is_serving = false;
-    n->known_leader = 0;
+    n->known_leader = n->epoch_leader = 0;
     n->turn_at_us = UINT64_MAX;
     n->paused_until_us = n->backlog_us = 0;
     memset(n->is_linked, 0, sizeof n->is_linked);
@@ -333,41 +350,15 @@ answer_passwords(struct sim_node *n)
         broker_verified(b, v.conn, true);
 }
 
-/* P3, by the simulator's own reckoning: a leader that was stopped, or has been alone,
- * must show first that it still leads. */
-static void
-check_silent(struct sim *s, struct sim_node *n)
-{
-    struct rlog_status log;
-    uint64_t now_ms = sim_node_now_ms(s);
-    rlog_get_status(replica_rlog(n->replica), &log);
-    uint64_t gap_us = s->now_us - n->last_turn_us;
-    if (gap_us > SIM_ELECTION_MS * 500 + 1000)
-        sim_violation(s, "silent: node %u speaks after a gap of %llu us", n->id,
-                      (unsigned long long)gap_us);
-    if (log.role == RLOG_LEADER && now_ms > log.majority_heard_ms + SIM_ELECTION_MS)
-        sim_violation(s, "silent: node %u speaks, a majority was heard %llu ms ago",
-                      n->id, (unsigned long long)(now_ms - log.majority_heard_ms));
-}
-
 static void
 let_out(struct sim *s, struct sim_node *n)
 {
     struct mail_chain chain = {0};
-    if (mutant_breaks(BROKEN_FROZEN)) {
-        broker_hold(replica_broker(n->replica), false);
-        broker_take_parcels(replica_broker(n->replica), &chain);
-    } else {
-        replica_take_parcels(n->replica, sim_node_now_ms(s), &chain);
-    }
-    struct mail *mail = chain.first;
-    if (mail != NULL)
-        check_silent(s, n);
-    while (mail != NULL) {
-        struct mail *next = mail->next;
-        sim_conns_deliver(s, n, (struct parcel *)(void *)mail);
-        mail = next;
-    }
+    replica_take_parcels(n->replica, sim_node_now_ms(s), &chain);
+    sim_conns_deliver(s, n, &chain);
+    n->is_told_gone = false;
+    if (replica_welcome(n->replica) == REPLICA_SERVES)
+        n->welcomed_us = s->now_us;
 }
 
 /* The net threads ended what is no longer there. */

@@ -11,9 +11,11 @@
  *  completeness  who is elected has everything that was committed in earlier terms */
 #include "base/mem.h"
 #include "checker.h"
+#include "gateway/frame.h"
 #include "raft/members.h"
 #include "raft/wire.h"
 #include "replica/timekeeper.h"
+#include "words.h"
 
 #include <string.h>
 
@@ -204,6 +206,8 @@ kind_name(uint8_t kind)
         "timeout-now", "position", "offer",         "chunk", "snapshot-ack"};
     if (kind == TIMEKEEPER_FRAME)
         return "time";
+    if (kind == GATEWAY_FRAME || kind == GATEWAY_LOAN_FRAME)
+        return kind == GATEWAY_FRAME ? "gateway" : "loan";
     return kind < sizeof names / sizeof names[0] ? names[kind] : names[0];
 }
 
@@ -235,6 +239,19 @@ log_small(struct sim *s, const struct rlog_frame *frame)
                 frame->head.data[1] != 0 ? ", leads" : "");
 }
 
+/* The head of the frame that has holes (gateway/loans.h), which is never in one. */
+static struct rlog_frame
+without_loans(struct slice head)
+{
+    struct reader r = reader_of(head);
+    (void)read_varint(&r);
+    uint8_t kind = (uint8_t)read_varint(&r);
+    (void)read_varint(&r);
+    for (uint64_t i = 5 * read_varint(&r); i > 0; i--)
+        (void)read_varint(&r);
+    return (struct rlog_frame){.kind = kind, .head = read_slice(&r, reader_left(&r))};
+}
+
 void
 oracle_sent(struct oracle *o,
             struct sim *s,
@@ -247,6 +264,12 @@ oracle_sent(struct oracle *o,
                 (unsigned long long)to, kind_name(frame->kind), frame->head.size,
                 frame->count);
         log_small(s, frame);
+    }
+    struct rlog_frame whole;
+    if (frame->kind == GATEWAY_LOAN_FRAME) {
+        whole = without_loans(frame->head);
+        frame = &whole;
+        s->counts.loans++;
     }
     if (frame->kind != RLOG_FRAME_APPEND) {
         check_small(o, s, n, to, frame);
@@ -289,8 +312,10 @@ note_applied(struct oracle *o,
         known->term = 0;
         o->last = e->index;
     }
-    if (known->term == 0)
+    if (known->term == 0) {
         *known = (struct committed){e->term, term, e->crc};
+        words_logged(s, e);
+    }
     if (e->index > o->last)
         o->last = e->index;
     if ((e->is_sync || e->type != RLOG_COMMAND) && e->index > o->safe)

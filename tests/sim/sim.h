@@ -1,7 +1,8 @@
 /* Simulator: whole nodes (log, state, broker) in one process, in virtual time.
  *
  * One seed is one run: the same seed gives the same events in the same order (the trace
- * digest proves it). Real code: raft/, src/queue, src/broker, src/replica.
+ * digest proves it). Real code: raft/, src/queue, src/broker, src/replica,
+ * src/gateway.
  * Modelled: the disk (disk.c), the links between nodes (link.c), clients (client.c), an
  * operator who adds and removes nodes (operator.c) and what goes wrong: the seed's plan
  * (plan.h), carried out by nemesis.c. checker.c compares what clients were told with
@@ -113,6 +114,7 @@ struct sim_counts {
     uint64_t settled, delivered, resumed, resumes_refused, reads, admin, redriven;
     uint64_t copies, copies_delivered;
     uint64_t calls, leased, repeated, moved, linked, of_topics, replayed;
+    uint64_t attached, recovered, asked_again, closed, twins, loans, parts;
 };
 
 struct sim_archive;  /* archive.c */
@@ -126,6 +128,9 @@ struct sim_operator; /* operator.c */
 struct sim_reign {
     uint64_t began_us;
     uint64_t ended_us; /* 0: it goes on */
+    uint64_t term;
+    uint64_t began_ms; /* by cluster time */
+    bool has_copied;   /* it was asked to publish to the copy queue */
 };
 
 struct sim_node {
@@ -161,6 +166,15 @@ struct sim_node {
     bool sees[SIM_NODES_MAX + 1];             /* it was told so */
     uint64_t turns;
     uint64_t last_turn_us;
+    /* Its gateway (checker_stay.c): */
+    struct gateway *gateway;
+    uint64_t epoch_floor_ms; /* of the EPOCH that it follows */
+    uint64_t epoch_leader;
+    uint64_t welcomed_us; /* when it last took clients */
+    bool is_recovering;   /* what leaves now may be from the log */
+    bool is_blind;        /* it has installed a snapshot since that EPOCH */
+    bool was_given_up;    /* by any leader, ever */
+    bool is_told_gone;    /* of that, since its last turn */
 };
 
 struct sim {
@@ -202,6 +216,8 @@ struct sim {
     struct sim_reign *reigns; /* by number, from 1 */
     uint64_t reign_count;
     uint64_t reign_capacity;
+    struct list unsaid;              /* checker_words.c */
+    uint64_t rotated_us[ROLE_COUNT]; /* when that login was last changed, or 0 */
     struct checker *checker;
     struct pulls *pulls;   /* checker_pull.c */
     struct linked *linked; /* links.h */
@@ -290,6 +306,8 @@ void sim_node_event(struct sim *s, struct sim_node *n, struct sim_event *event);
 void sim_node_die(struct sim *s, struct sim_node *n);
 /* Its data is set aside: blank, and gated until it has caught up. */
 void sim_node_set_aside(struct sim *s, struct sim_node *n);
+/* When it ended or the next began, whichever was first; there is a next. */
+uint64_t sim_reign_over_us(const struct sim *s, uint64_t reign);
 struct sim_node *sim_leader(struct sim *s);  /* one that serves, or NULL */
 struct queue *sim_queue(struct sim_node *n); /* the queue in its state, or NULL */
 
@@ -307,8 +325,8 @@ void sim_conns_end_relays(struct sim *s, const struct sim_node *n);
 void sim_conns_cut_one(struct sim *s);
 /* The node stops for so long. */
 void sim_conns_paused(struct sim *s, const struct sim_node *n, uint64_t length_us);
-/* A parcel leaves a node; takes it. */
-void sim_conns_deliver(struct sim *s, struct sim_node *n, struct parcel *parcel);
+/* Parcels leave a node; takes them. */
+void sim_conns_deliver(struct sim *s, struct sim_node *n, struct mail_chain *chain);
 /* A parcel arrives at a node: whether its connection is still there. */
 bool sim_conns_admit(struct sim *s, const struct sim_node *n, const struct parcel *p);
 void sim_conns_free(struct sim *s);

@@ -340,6 +340,7 @@ make_world(const struct sim_options *options)
     s->is_busy = sim_chance(s, 250);
     s->is_lazy = sim_chance(s, 400);
     s->grace_ms = sim_chance(s, 500) ? 6000 : sim_range(s, 100, 1500);
+    list_init(&s->unsaid);
     map_seed(1, 2);
     mutant_choose(options->mutant == NULL ? BROKEN_NOTHING : options->mutant->broken);
     s->checker = checker_new();

@@ -118,6 +118,8 @@ record_name(enum record_type type)
         [RECORD_PURGE] = "purge",
         [RECORD_SESSION_CLOSE] = "session-close",
         [RECORD_EVENT] = "event",
+        [RECORD_RECEIPTS] = "receipts",
+        [RECORD_SESSION_ATTACH] = "session-attach",
         [RECORD_ACCESS_SET] = "access-set",
         [RECORD_ACCESS_DELETE] = "access-delete",
     };

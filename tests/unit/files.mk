@@ -17,6 +17,7 @@ include $(srcdir)/tests/unit/raft.mk
 include $(srcdir)/tests/unit/cluster.mk
 include $(srcdir)/tests/unit/archive.mk
 include $(srcdir)/tests/unit/replica.mk
+include $(srcdir)/tests/unit/gateway.mk
 include $(srcdir)/tests/unit/net.mk
 include $(srcdir)/tests/unit/auth.mk
 include $(srcdir)/tests/unit/insight.mk

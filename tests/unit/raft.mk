@@ -9,6 +9,7 @@ tests_unit_test_raft_SOURCES = \
 	tests/unit/raft/scenario.c tests/unit/raft/scenario.h \
 	tests/unit/raft/test_change.c \
 	tests/unit/raft/test_conflict.c \
+	tests/unit/raft/test_heard.c \
 	tests/unit/raft/test_disk.c \
 	tests/unit/raft/test_disk_aside.c \
 	tests/unit/raft/test_disk_check.c \

@@ -291,6 +291,8 @@ give(struct stream *s, struct parcel *parcel)
         on_reply(a, link, CONTAINER_OF(parcel, struct request, parcel));
     } else if (is_attached) {
         on_news(a, link, parcel);
+    } else if (parcel->kind == PARCEL_CLOSE && parcel_client(parcel->conn) == 0) {
+        s->ending = ENDING_SILENT; /* answers that it waits for will never come */
     }
     parcel_free(parcel);
     set_due(a);

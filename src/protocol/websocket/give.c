@@ -207,6 +207,7 @@ websocket_give(struct stream *s, struct parcel *parcel)
     case PARCEL_CLOSE:
         s->ending = ENDING_SILENT;
         break;
+    case PARCEL_ATTACH:
     case PARCEL_INQUIRY:
     case PARCEL_CALL:
     case PARCEL_DRAINED:

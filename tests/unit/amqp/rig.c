@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "broker/operate.h"
 #include "queue/level.h"
+#include "tests/unit/gateway/travel.h"
 
 #include <assert.h>
 #include <string.h>
@@ -91,6 +92,7 @@ pass_to_broker(struct rig *r)
     while (mail != NULL) {
         struct parcel *parcel = CONTAINER_OF(mail, struct parcel, mail);
         mail = mail->next;
+        assert(r->is_swept || travels_up(parcel));
         broker_handle(r->world.b, parcel);
     }
     return has_any;

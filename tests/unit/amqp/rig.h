@@ -17,6 +17,7 @@ struct rig {
     struct access_keys *keys;
     struct bytes heard; /* what the client was sent; the test clears it */
     bool is_deaf;       /* the client reads nothing */
+    bool is_swept;      /* allocations fail, and those of travels_up() must not count */
 };
 
 /* There is one access key: "id", with the secret "secret", for all queues. */

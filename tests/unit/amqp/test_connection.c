@@ -204,6 +204,7 @@ START_TEST(without_memory_a_connection_ends_and_nothing_stays_held)
         reconnect(false, 0);
         rig_publish(&rig, message_fields_default(), &(struct publish_parts){0});
         say("OPEN('c')");
+        rig.is_swept = true;
         mem_fail_at(nth);
         say("BEGIN(_ 0 9 9); " SENDER ";" RECEIVER "; FLOW(0 9 0 9 1 0 5)");
         hear();

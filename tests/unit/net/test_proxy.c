@@ -171,6 +171,35 @@ START_TEST(the_age_in_the_header_counts_for_the_login)
 }
 END_TEST
 
+static void
+route_with_gateways(enum net_route route)
+{
+    pthread_mutex_lock(&rig.lock);
+    net_set_route(rig.net, &(struct net_target){.route = route, .has_gateways = true});
+    pthread_mutex_unlock(&rig.lock);
+}
+
+START_TEST(with_gateways_a_good_header_is_refused)
+{
+    route_with_gateways(NET_SERVE);
+    client_login(&client, rig.port, "publisher"); /* the thread has the route */
+    client_free(&client);
+    connect_with(1, 0, RIG_KEY_BYTE);
+    expect_refused();
+}
+END_TEST
+
+START_TEST(with_gateways_a_client_stays_while_no_leader_answers)
+{
+    client_login(&client, rig.port, "publisher");
+    route_with_gateways(NET_WAIT);
+    for (int i = 0; i < 2; i++) { /* the first reply comes behind the route */
+        ck_assert(client_send_text(&client, PUBLISH));
+        client_expect(&client, LOGIN_OK);
+    }
+}
+END_TEST
+
 Suite *
 suite_proxy(void)
 {
@@ -187,6 +216,8 @@ suite_proxy(void)
     tcase_add_test(t, a_second_header_is_refused);
     tcase_add_test(t, a_malformed_header_is_refused);
     tcase_add_test(t, the_age_in_the_header_counts_for_the_login);
+    tcase_add_test(t, with_gateways_a_good_header_is_refused);
+    tcase_add_test(t, with_gateways_a_client_stays_while_no_leader_answers);
     suite_add_tcase(s, t);
     return s;
 }

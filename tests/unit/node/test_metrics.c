@@ -180,7 +180,7 @@ START_TEST(ready_is_who_can_serve_or_relay)
     ck_assert_ptr_nonnull(metrics_not_ready(m));
     m->replica.log.role = RLOG_FOLLOWER;
     ck_assert_ptr_nonnull(metrics_not_ready(m)); /* where the leader is, is not known */
-    m->is_relaying = true;
+    m->takes_clients = true;
     ck_assert_ptr_null(metrics_not_ready(m));
     m->replica.log.is_gated = true;
     ck_assert_ptr_nonnull(metrics_not_ready(m));

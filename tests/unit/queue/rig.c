@@ -337,7 +337,7 @@ rig_sample(enum record_type type)
     } else if (type == RECORD_PUBLISH) {
         fill_sample_publish(&record.publish);
     } else if ((type >= RECORD_SESSION_OPEN && type <= RECORD_SESSION_RECEIVED) ||
-               type == RECORD_SESSION_CLOSE) {
+               type == RECORD_SESSION_CLOSE || type == RECORD_SESSION_ATTACH) {
         fill_sample(&record);
     } else if (type == RECORD_REDRIVE_SOME || type == RECORD_PURGE) {
         fill_sample_sweep(&record);

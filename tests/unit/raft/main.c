@@ -18,6 +18,7 @@ main(void)
     srunner_add_suite(runner, suite_gate());
     srunner_add_suite(runner, suite_rejoin());
     srunner_add_suite(runner, suite_conflict());
+    srunner_add_suite(runner, suite_heard());
     srunner_add_suite(runner, suite_room());
     srunner_add_suite(runner, suite_snapshots());
     srunner_add_suite(runner, suite_disk());

@@ -14,6 +14,7 @@ Suite *suite_rules(void);
 Suite *suite_gate(void);
 Suite *suite_rejoin(void);
 Suite *suite_conflict(void);
+Suite *suite_heard(void);
 Suite *suite_room(void);
 Suite *suite_snapshots(void);
 Suite *suite_disk(void);

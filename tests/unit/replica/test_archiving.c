@@ -116,7 +116,7 @@ publish(int count)
     record_publish_set_body(&p, slice_from_text(""), slice_of(body, sizeof body));
     p.fields.received_ms = broker_cluster_time_ms(b);
     while (count-- > 0)
-        fanout_publish(b, part_of(topic()), &p, &labels);
+        fanout_publish(b, part_of(topic()), NULL, &p, &labels);
 }
 
 static void

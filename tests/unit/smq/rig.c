@@ -1,6 +1,7 @@
 #include "tests/unit/smq/rig.h"
 
 #include "base/text.h"
+#include "tests/unit/gateway/travel.h"
 
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
@@ -69,6 +70,7 @@ rig_take_call(struct rig *r)
     ck_assert_int_eq(parcel->kind, PARCEL_CALL);
     ck_assert_uint_eq(parcel->conn, 42);
     ck_assert_ptr_null(parcel->mail.next);
+    ck_assert(r->is_swept || travels_up(parcel));
     r->to_core = (struct mail_chain){NULL, NULL};
     return (struct call *)(void *)parcel;
 }

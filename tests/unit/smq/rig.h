@@ -21,6 +21,7 @@ struct rig {
     /* For what rig_ask() signs; they begin with those of id1. */
     const char *key;
     const char *secret;
+    bool is_swept; /* allocations fail, and those of travels_up() must not count */
 };
 
 void rig_init(struct rig *r);

@@ -332,6 +332,7 @@ START_TEST(a_request_without_memory_fails_alone)
         struct call *call = NULL;
         uint64_t nth = 0;
         while (call == NULL) {
+            r.is_swept = true;
             mem_fail_at(++nth);
             call = rig_ask(&r, cases[i].request, "", cases[i].body);
             mem_fail_at(0);

@@ -3,6 +3,7 @@
 #include "tests/unit/sqs/rig.h"
 
 #include "protocol/http/date.h"
+#include "tests/unit/gateway/travel.h"
 
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
@@ -76,6 +77,7 @@ run_core(struct rig *r)
     struct call *call = (struct call *)(void *)mail;
     ck_assert_int_eq(call->parcel.kind, PARCEL_CALL);
     ck_assert_uint_eq(call->parcel.conn, 42);
+    ck_assert(r->is_swept || travels_up(&call->parcel));
     if (core_answer(&r->core, call))
         http_conn_deliver(r->conn, &call->parcel, &r->io);
     else

@@ -23,6 +23,7 @@ struct rig {
     const char *region;
     struct call *waiting; /* a receive that waits for messages */
     struct bytes text;    /* what was returned last */
+    bool is_swept; /* allocations fail, and those of travels_up() must not count */
 };
 
 /* With the key id1 (secret1), which may do everything, and the key few (secret2), which

@@ -156,6 +156,7 @@ START_TEST(without_memory_nothing_is_done)
         bool has_failed = true;
         for (uint64_t nth = 1; has_failed; nth++) {
             size_t count = r.core.queues[0].count;
+            r.is_swept = true;
             mem_fail_at(nth);
             const char *answer = rig_json(&r, cases[i][0], cases[i][1]);
             has_failed = mem_fail_at(0) >= nth;

@@ -1,6 +1,8 @@
 /* Parse: see parse.h. */
 #include "parse.h"
 
+#include "tests/unit/gateway/travel.h"
+
 #define CONN  77
 #define QUEUE 5
 
@@ -28,6 +30,7 @@ parse(const struct speaker *speaker, bool is_text, struct slice payload)
     mem_free(copy);
     ck_assert_ptr_nonnull(r);
     ck_assert_uint_eq(r->parcel.conn, CONN);
+    ck_assert(travels_up(&r->parcel));
     return r;
 }
 

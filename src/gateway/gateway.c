@@ -1,0 +1,316 @@
+/* Gateway: its way to the leader. Requests always go into the channel of the last reign that
+ * this node has applied, also when nobody is at its other end: there they wait for the next. */
+#include "gateway/gateway.h"
+
+#include "base/mem.h"
+#include "gateway/inside.h"
+#include "queue/level.h"
+
+#include <stdio.h>
+
+/* Parts of the election timeout. */
+#define HELLO_PART   10
+#define LACKING_PART 20 /* a delivery waits so long for this node's log */
+#define BEHIND_PART  2  /* and new clients for a change of queues */
+
+static void
+open_channel(struct gateway *g)
+{
+    channel_init(&g->channel, &g->options.sender, g->leader,
+                 channel_beat_ms(g->options.election_ms));
+    g->nonce++;
+    g->serial = g->attaches = g->hello_ms = g->current_ms = g->told_applied =
+        g->lacking_ms = 0;
+}
+
+static void
+close_channel(struct gateway *g)
+{
+    channel_fini(&g->channel);
+    blob_put(g->reader.last_body);
+    g->reader.last_body = NULL;
+}
+
+struct gateway *
+gateway_new(const struct gateway_options *options, struct state *state)
+{
+    struct gateway *g = mem_calloc(1, sizeof *g);
+    g->options = *options;
+    g->nonce = options->id;
+    g->has_given_up = true;
+    g->reader =
+        (struct codec){.words = &g->words, .find_cb = guest_find_message_cb, .ctx = g};
+    map_init(&g->by_conn);
+    list_init(&g->guests);
+    list_init(&g->receipts);
+    open_channel(g);
+    gateway_set_state(g, state);
+    return g;
+}
+
+void
+gateway_free(struct gateway *g)
+{
+    if (g == NULL)
+        return;
+    LIST_FOREACH_SAFE (node, &g->guests)
+        guest_free(g, guest_of(node));
+    close_channel(g);
+    receipts_forget(g, UINT64_MAX);
+    parcel_chain_free(&g->out);
+    map_fini(&g->by_conn);
+    bytes_fini(&g->usage);
+    mem_free(g);
+}
+
+void
+gateway_set_state(struct gateway *g, struct state *state)
+{
+    g->state = state;
+    g->blind_index = state->applied;
+    state->receipts_cb = receipts_keep_cb;
+    state->receipts_ctx = g;
+}
+
+uint64_t
+gateway_id(const struct gateway *g)
+{
+    return g->options.id;
+}
+
+const struct gateway_status *
+gateway_status(const struct gateway *g)
+{
+    return &g->status;
+}
+
+/* W4. It begins anew, with another channel. */
+static void
+cut_all(struct gateway *g, const char *cause)
+{
+    char fields[160];
+    if (g->status.clients > 0) {
+        (void)snprintf(fields, sizeof fields, "count=%llu cause=\"%s\"",
+                       (unsigned long long)g->status.clients, cause);
+        g->options.sender.event_cb(g->options.sender.ctx, "clients.closed", fields);
+    }
+    LIST_FOREACH_SAFE (node, &g->guests)
+        guest_cut(g, guest_of(node));
+    receipts_forget(g, UINT64_MAX);
+    close_channel(g);
+    open_channel(g);
+}
+
+/* --- A turn --- */
+
+/* A message that is named and not here has gone already, or this node's log is late. */
+static void
+lack_body(struct gateway *g, const struct gateway_head *head, uint64_t now_ms)
+{
+    if (g->lacking_ms == 0)
+        g->lacking_ms = now_ms;
+    if (g->state->applied < head->commit &&
+        now_ms < g->lacking_ms + g->options.election_ms / LACKING_PART)
+        return;
+    channel_ask_for_bodies(&g->channel);
+    g->lacking_ms = 0;
+}
+
+static void
+take_items(struct gateway *g, uint64_t now_ms)
+{
+    const struct gateway_head *head = NULL;
+    struct item item;
+    enum status st;
+    while ((st = channel_peek(&g->channel, &item, &head)) ==
+           ST_OK) { /* bound: LIMIT_CHANNEL_BYTES */
+        st = guest_take_item(g, guest_find(g, item.conn), &item, false);
+        if (st == ST_AGAIN)
+            lack_body(g, head, now_ms);
+        if (st != ST_OK)
+            break;
+        g->lacking_ms = 0;
+        channel_take(&g->channel);
+    }
+    gateway_spoken(g, g->channel.spoken);
+    if (st == ST_INVALID)
+        cut_all(g, "an answer of the leader cannot be read");
+}
+
+static void
+follow_reign(struct gateway *g)
+{
+    if (g->reign == g->state->epoch_floor_ms && g->leader == g->state->epoch_leader)
+        return;
+    g->reign = g->state->epoch_floor_ms;
+    g->leader = g->state->epoch_leader;
+    close_channel(g);
+    open_channel(g);
+    gateway_recover(g);
+}
+
+/* Its doors decide by its own keys, so a node whose log stands still must not go on for ever
+ * with one that was revoked. */
+static bool
+is_stale(struct gateway *g, uint64_t now_ms)
+{
+    if (g->state->applied >= g->missed || g->missed > g->awaited) {
+        g->missed = g->awaited;
+        g->missed_ms = now_ms;
+    }
+    return now_ms >= g->missed_ms + g->options.election_ms + LIMIT_STAY_MS;
+}
+
+static void
+watch_service(struct gateway *g, struct gateway_view view, uint64_t now_ms)
+{
+    uint64_t election_ms = g->options.election_ms;
+    bool is_answered = g->serial != 0 && view.leader == g->leader &&
+                       now_ms < g->heard_ms + 2 * election_ms;
+    if (is_answered && g->state->applied >= g->awaited)
+        g->current_ms = now_ms;
+    bool is_current =
+        g->current_ms != 0 && now_ms < g->current_ms + election_ms / BEHIND_PART;
+    bool is_behind = is_stale(g, now_ms);
+    g->status.takes_clients = view.is_leading || (is_answered && is_current &&
+                                                  g->left_bytes < LIMIT_LEFT_BYTES);
+    if (view.is_leading || (is_answered && !is_behind)) {
+        g->served_ms = now_ms;
+        g->has_given_up = false;
+    } else if (!g->has_given_up && (is_behind || g->state->level < HF_LEVEL_STAY ||
+                                    now_ms >= g->served_ms + LIMIT_STAY_MS)) {
+        g->has_given_up = true;
+        cut_all(g, is_behind ? "this node lacks a change of queues or keys"
+                             : "no leader answers");
+    }
+}
+
+void
+gateway_turn(struct gateway *g, struct gateway_view view, uint64_t now_ms)
+{
+    if (g->has_old_requests && view.is_leading && g->state->level >= HF_LEVEL_STAY) {
+        g->has_old_requests = false;
+        g->blind_index = g->state->applied + 1; /* their last batch may be open */
+    }
+    take_items(g, now_ms);
+    follow_reign(g);
+    watch_service(g, view, now_ms);
+}
+
+void
+gateway_add_usage(struct gateway *g, uint32_t queue, uint64_t sent, uint64_t received)
+{
+    if (g->serial == 0 || sent + received == 0)
+        return;
+    bytes_put_varint(&g->usage, queue);
+    bytes_put_varint(&g->usage, sent);
+    bytes_put_varint(&g->usage, received);
+}
+
+static bool
+wants_welcome(const struct gateway *g)
+{
+    return g->serial == 0 && g->leader != g->options.node &&
+           g->state->level >= HF_LEVEL_STAY;
+}
+
+static uint64_t
+hello_due_ms(const struct gateway *g)
+{
+    return g->hello_ms == 0 ? 0 : g->hello_ms + g->options.election_ms / HELLO_PART;
+}
+
+static void
+send_up(struct gateway *g, uint64_t now_ms)
+{
+    struct gateway_head head = {
+        .type = GATEWAY_USAGE, .reign = g->reign, .serial = g->serial};
+    if (g->usage.size > 0)
+        gateway_frame_send(&g->options.sender, g->leader, &head, &g->usage);
+    head.type = GATEWAY_UP;
+    head.nonce = g->options.id;
+    head.attaches = g->attaches;
+    head.applied = g->state->applied;
+    if (g->told_applied < g->awaited && head.applied >= g->awaited) {
+        g->told_applied = head.applied;
+        g->channel.is_due = true;
+    }
+    channel_flush(&g->channel, &head, now_ms);
+}
+
+void
+gateway_flush(struct gateway *g, uint64_t now_ms, struct mail_chain *out)
+{
+    if (g->serial != 0) {
+        send_up(g, now_ms);
+    } else if (wants_welcome(g) && now_ms >= hello_due_ms(g)) {
+        const struct gateway_head hello = {
+            .type = GATEWAY_HELLO, .reign = g->reign, .nonce = g->nonce};
+        gateway_frame_send(&g->options.sender, g->leader, &hello, NULL);
+        g->hello_ms = now_ms;
+    }
+    bytes_clear(&g->usage);
+    parcel_chain_move(out, &g->out);
+}
+
+uint64_t
+gateway_deadline(const struct gateway *g)
+{
+    if (g->out.first != NULL || g->reign != g->state->epoch_floor_ms)
+        return 0;
+    if (g->serial == 0)
+        return wants_welcome(g) ? hello_due_ms(g) : UINT64_MAX;
+    uint64_t at_ms = channel_deadline(&g->channel);
+    uint64_t lacking_ms = g->lacking_ms + g->options.election_ms / LACKING_PART;
+    return g->lacking_ms != 0 && lacking_ms < at_ms ? lacking_ms : at_ms;
+}
+
+/* --- Frames --- */
+
+enum status
+gateway_receive(struct gateway *g,
+                uint64_t peer,
+                const struct gateway_head *head,
+                struct blob *frame,
+                uint64_t now_ms)
+{
+    if (peer != g->leader || head->reign != g->reign) /* W3 */
+        return ST_OK;
+    if (head->type == GATEWAY_WELCOME && g->serial == 0 && head->nonce == g->nonce) {
+        g->serial = head->serial;
+        g->awaited = head->awaited;
+    }
+    if (head->serial != g->serial || g->serial == 0)
+        return ST_OK;
+    if (head->type == GATEWAY_GONE) {
+        cut_all(g, "the leader has given this node up");
+        return ST_OK;
+    }
+    g->heard_ms = now_ms;
+    if (head->awaited > g->awaited)
+        g->awaited = head->awaited;
+    return head->type == GATEWAY_DOWN
+               ? channel_receive(&g->channel, head, frame, now_ms)
+               : ST_OK;
+}
+
+void
+gateway_peer_up(struct gateway *g, uint64_t peer)
+{
+    if (peer != g->leader)
+        return;
+    g->hello_ms = 0;
+    g->channel.is_due = true; /* it shows what was lost */
+}
+
+bool
+gateway_has_next(const struct gateway *g, bool is_attaches_only)
+{
+    return g->channel.acked < (is_attaches_only ? g->attaches : g->channel.put);
+}
+
+struct parcel *
+gateway_next(struct gateway *g, bool is_attaches_only)
+{
+    return gateway_has_next(g, is_attaches_only) ? channel_pop(&g->channel) : NULL;
+}

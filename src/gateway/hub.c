@@ -1,0 +1,365 @@
+/* Hub: a channel is opened by its first UP, not by the HELLO. Serial numbers grow, so a late frame
+ * of an earlier channel, or of an earlier process, opens nothing and is never carried out twice. */
+#include "gateway/hub.h"
+
+#include "base/mem.h"
+#include "broker/gateways.h"
+#include "gateway/spoke.h"
+#include "queue/level.h"
+
+#include <stdio.h>
+
+#define GATHER_PART 4 /* of the election timeout: requests wait so long for attaches */
+
+struct hub *
+hub_new(const struct hub_options *options)
+{
+    struct hub *h = mem_calloc(1, sizeof *h);
+    h->options = *options;
+    return h;
+}
+
+void
+hub_free(struct hub *h)
+{
+    mem_free(h);
+}
+
+static struct spoke *
+find_spoke(struct hub *h, uint64_t peer)
+{
+    EACH_SPOKE (s, h)
+        if (s->peer == peer)
+            return s;
+    return NULL;
+}
+
+/* Members come and go, so a place is used again. NULL: all are in use. */
+static struct spoke *
+get_spoke(struct hub *h, uint64_t peer)
+{
+    struct spoke *found = find_spoke(h, peer);
+    if (found != NULL || (found = find_spoke(h, 0)) != NULL) {
+        found->peer = peer;
+        return found;
+    }
+    EACH_SPOKE (s, h) {
+        if (s->origin == 0 && !s->is_awaited) {
+            *s = (struct spoke){.peer = peer, .serial = h->last_serial};
+            return s;
+        }
+    }
+    return NULL;
+}
+
+static void
+send_bare(const struct hub *h, uint64_t peer, struct gateway_head head)
+{
+    head.reign = h->reign;
+    head.term = h->term;
+    head.commit = h->committed;
+    head.awaited = h->awaited;
+    gateway_frame_send(&h->options.sender, peer, &head, NULL);
+}
+
+/* --- Reigns --- */
+
+static void
+expect(struct hub *h, const struct rlog_peer_status *peer, uint64_t now_ms)
+{
+    struct spoke *s = find_spoke(h, peer->id);
+    if (s == NULL)
+        return;
+    s->is_near = s->is_up && peer->last_heard_ms != 0;
+    s->is_awaited =
+        s->is_up || (s->lost_ms != 0 && now_ms < s->lost_ms + LIMIT_STAY_MS);
+    send_bare(h, s->peer, (struct gateway_head){.type = GATEWAY_CLAIM});
+}
+
+void
+hub_begin(struct hub *h, uint64_t reign, const struct rlog_status *log, uint64_t now_ms)
+{
+    struct broker *b = h->options.broker;
+    h->own_origin = broker_open_origin(b, gateway_id(h->options.own));
+    h->reign = reign;
+    h->term = log->term;
+    h->began_ms = h->turn_ms = now_ms;
+    h->config_version = broker_config_version(b);
+    h->committed = h->awaited = log->applied_index;
+    h->spoken = (struct saying){log->applied_index, broker_committed_batch(b)};
+    h->is_gathering = h->is_awaiting = broker_level(b) >= HF_LEVEL_STAY;
+    if (!h->is_awaiting)
+        return;
+    broker_await_gateways(b, true);
+    for (uint32_t i = 0; i < log->peer_count; i++)
+        expect(h, &log->peers[i], now_ms);
+}
+
+static void
+close_channel(struct spoke *s)
+{
+    if (s->origin != 0)
+        channel_fini(&s->channel);
+    bytes_fini(&s->probed);
+    s->origin = 0;
+    s->is_over = s->is_near = s->is_awaited = false;
+}
+
+void
+hub_end(struct hub *h)
+{
+    EACH_SPOKE (s, h)
+        close_channel(s);
+    broker_take_unsaid(h->options.broker, &h->held);
+    for (struct mail *mail = h->held.first, *next; mail != NULL; mail = next) {
+        struct parcel *parcel = CONTAINER_OF(mail, struct parcel, mail);
+        next = mail->next;
+        if (parcel->kind == PARCEL_DELIVERY && parcel->origin == h->own_origin)
+            gateway_keep_unsaid(h->options.own,
+                                CONTAINER_OF(parcel, struct delivery, parcel));
+        else
+            parcel_free(parcel);
+    }
+    h->held = (struct mail_chain){NULL, NULL};
+    h->held_until_ms = 0;
+    h->own_origin = 0;
+}
+
+/* --- Peers --- */
+
+void
+hub_peer_up(struct hub *h, uint64_t peer)
+{
+    struct spoke *s = get_spoke(h, peer);
+    if (s == NULL)
+        return;
+    s->is_up = true;
+    s->lost_ms = 0;
+    s->channel.is_due = true; /* it shows what was lost */
+    if (h->own_origin != 0 && broker_level(h->options.broker) >= HF_LEVEL_STAY)
+        send_bare(h, peer, (struct gateway_head){.type = GATEWAY_CLAIM});
+}
+
+void
+hub_peer_down(struct hub *h, uint64_t peer, bool was_refused, uint64_t now_ms)
+{
+    struct spoke *s = find_spoke(h, peer);
+    if (s == NULL)
+        return;
+    s->is_up = s->is_near = false;
+    s->lost_ms = was_refused ? 0 : now_ms;
+    s->is_awaited = s->is_awaited && !was_refused;
+    s->is_over = s->is_over || (was_refused && s->origin != 0);
+    if (s->doubt_ms == 0)
+        s->doubt_ms = now_ms;
+}
+
+static void
+give_up(struct hub *h, struct spoke *s)
+{
+    char fields[100];
+    (void)snprintf(fields, sizeof fields,
+                   "peer=%llu consequence=\"its clients have ended\"",
+                   (unsigned long long)s->peer);
+    h->options.sender.event_cb(h->options.sender.ctx, "gateway.gone", fields);
+    broker_close_origin(h->options.broker, s->origin);
+    close_channel(s);
+}
+
+static void
+open_channel(struct hub *h, struct spoke *s, const struct gateway_head *head)
+{
+    s->serial = head->serial;
+    s->gateway = head->nonce;
+    s->origin = broker_open_origin(h->options.broker, s->gateway);
+    s->attaches = head->attaches;
+    s->applied = 0;
+    s->keeps_up = false;
+    channel_init(&s->channel, &h->options.sender, s->peer,
+                 channel_beat_ms(h->options.election_ms));
+}
+
+static enum status
+take_usage(struct hub *h, struct slice payload)
+{
+    struct reader r = reader_of(payload);
+    while (!r.bad && reader_left(&r) > 0) {
+        uint64_t queue = read_varint(&r);
+        uint64_t sent = read_varint(&r);
+        uint64_t received = read_varint(&r);
+        if (!r.bad)
+            broker_add_usage(h->options.broker, (uint32_t)queue, sent, received);
+    }
+    return r.bad ? ST_INVALID : ST_OK;
+}
+
+enum status
+hub_receive(struct hub *h,
+            uint64_t peer,
+            const struct gateway_head *head,
+            struct blob *frame,
+            uint64_t now_ms)
+{
+    struct spoke *s =
+        h->own_origin != 0 && head->reign == h->reign ? get_spoke(h, peer) : NULL;
+    if (s == NULL || head->serial > h->last_serial ||
+        broker_level(h->options.broker) < HF_LEVEL_STAY)
+        return ST_OK;
+    if (head->type == GATEWAY_USAGE)
+        return take_usage(h, head->payload);
+    if (head->type == GATEWAY_HELLO) {
+        send_bare(h, peer,
+                  (struct gateway_head){.type = GATEWAY_WELCOME,
+                                        .serial = ++h->last_serial,
+                                        .nonce = head->nonce});
+        return ST_OK;
+    }
+    if (head->serial > s->serial && s->origin != 0) {
+        s->is_over =
+            true; /* the new one finds a gap afterwards, and so loses nothing */
+        return ST_OK;
+    }
+    if (head->serial > s->serial)
+        open_channel(h, s, head);
+    if (head->serial < s->serial || s->origin == 0) {
+        send_bare(h, peer,
+                  (struct gateway_head){.type = GATEWAY_GONE, .serial = head->serial});
+        return ST_OK;
+    }
+    s->heard_ms = now_ms;
+    s->doubt_ms = 0;
+    bytes_clear(&s->probed); /* the node lives, and asks them itself */
+    if (head->applied > s->applied)
+        s->applied = head->applied;
+    s->keeps_up = s->keeps_up || s->applied >= h->awaited;
+    return channel_receive(&s->channel, head, frame, now_ms);
+}
+
+/* --- A turn --- */
+
+static bool
+is_attaching(const struct spoke *s)
+{
+    return s->origin == 0 || s->channel.taken < s->attaches;
+}
+
+static bool
+is_silent(const struct spoke *s, uint64_t now_ms)
+{
+    return now_ms >= s->heard_ms + LIMIT_STAY_MS ||
+           (s->doubt_ms != 0 && now_ms >= s->doubt_ms + LIMIT_PROBE_MS);
+}
+
+/* They want their sessions elsewhere, and their node is silent. Its other clients may wait. */
+static void
+end_probed(struct hub *h, struct spoke *s)
+{
+    for (size_t at = 0; at < s->probed.size; at += sizeof(uint64_t)) {
+        struct signal closed = {
+            {.conn = get_u64(s->probed.data + at), .kind = PARCEL_CLOSE}, 0, 0};
+        channel_put(&s->channel, mem_copy(&closed, sizeof closed));
+        closed.parcel.kind = PARCEL_CLOSED;
+        closed.parcel.origin = s->origin;
+        broker_handle(h->options.broker, mem_copy(&closed, sizeof closed));
+    }
+    bytes_fini(&s->probed);
+}
+
+/* Neither wait ends before this node's own clients are attached. */
+static void
+end_waits(struct hub *h, uint64_t now_ms)
+{
+    bool has_near = false;
+    bool has_awaited = false;
+    if (gateway_has_next(h->options.own, true))
+        return;
+    EACH_SPOKE (s, h) {
+        has_near = has_near || (s->is_near && is_attaching(s));
+        has_awaited = has_awaited || (s->is_awaited && is_attaching(s));
+    }
+    if (!has_near || now_ms >= h->began_ms + h->options.election_ms / GATHER_PART)
+        h->is_gathering = false;
+    if (h->is_awaiting && (!has_awaited || now_ms >= h->began_ms + LIMIT_STAY_MS)) {
+        h->is_awaiting = false;
+        broker_await_gateways(h->options.broker, false);
+    }
+}
+
+void
+hub_turn(struct hub *h, uint64_t now_ms)
+{
+    /* The silence may have been this node's own. */
+    bool was_stopped = now_ms > h->turn_ms + h->options.election_ms / 2;
+    h->turn_ms = now_ms;
+    EACH_SPOKE (s, h) {
+        if (s->origin != 0 && was_stopped) {
+            s->heard_ms = s->probed_ms = now_ms;
+            s->doubt_ms = s->doubt_ms != 0 ? now_ms : 0;
+        }
+        if (s->origin != 0 && (s->is_over || is_silent(s, now_ms)))
+            give_up(h, s);
+        if (s->probed.size > 0 && now_ms >= s->probed_ms + LIMIT_PROBE_MS)
+            end_probed(h, s);
+    }
+    if (h->is_gathering || h->is_awaiting)
+        end_waits(h, now_ms);
+}
+
+static void
+hand_in(struct hub *h, uint16_t origin, struct parcel *parcel)
+{
+    parcel->origin = origin;
+    if (parcel->kind == PARCEL_ATTACH)
+        broker_attach(h->options.broker, CONTAINER_OF(parcel, struct attach, parcel));
+    else
+        broker_handle(h->options.broker, parcel);
+}
+
+bool
+hub_take_own(struct hub *h)
+{
+    struct parcel *parcel = gateway_next(h->options.own, h->is_gathering);
+    if (parcel != NULL)
+        hand_in(h, h->own_origin, parcel);
+    return parcel != NULL;
+}
+
+static bool
+has_request(const struct hub *h, const struct spoke *s)
+{
+    return s->origin != 0 && !s->is_over && s->channel.taken < s->channel.received &&
+           (!h->is_gathering || is_attaching(s));
+}
+
+bool
+hub_take_other(struct hub *h)
+{
+    for (size_t i = 0; !has_request(h, &h->spokes[h->turn]); i++) {
+        if (i == LIMIT_PEERS)
+            return false;
+        h->turn = (h->turn + 1) % LIMIT_PEERS;
+    }
+    struct spoke *s = &h->spokes[h->turn];
+    const struct gateway_head *head = NULL;
+    struct item item;
+    struct parcel *parcel =
+        channel_peek(&s->channel, &item, &head) == ST_OK ? item_get_up(&item) : NULL;
+    if (parcel == NULL) {
+        give_up(h, s);
+        return true;
+    }
+    if (head->count == 1) /* they take turns by frames */
+        h->turn = (h->turn + 1) % LIMIT_PEERS;
+    channel_take(&s->channel);
+    hand_in(h, s->origin, parcel);
+    return true;
+}
+
+bool
+hub_has_requests(const struct hub *h)
+{
+    EACH_SPOKE (s, h)
+        if (has_request(h, s) || s->is_over)
+            return true;
+    return gateway_has_next(h->options.own, h->is_gathering);
+}

@@ -1,0 +1,354 @@
+/* Checker: words on their way from a broker to a client.
+ *
+ *  said       nothing reaches a client that the leader whom its node follows has not said,
+ *             and so nothing twice, and nothing of an old reign after a newer one's,
+ *  same-word  and an answer is the one that was decided, also when it comes from the log;
+ *  in-order   what is no answer keeps its order, and in one reign none of it is left out;
+ *  receipt    what the log has a receipt of is given, and so is every message that was taken.
+ *
+ * All words of a connection are of one reign, conn->reign: the others are forgotten. */
+#include "words.h"
+
+#include "base/mem.h"
+#include "client.h"
+#include "gateway/inside.h"
+
+#include <string.h>
+
+struct word {
+    struct list_node in_conn;
+    struct list_node in_unsaid; /* in the order of deciding, until it is judged */
+    struct sim_conn *conn;
+    enum parcel_kind kind;
+    uint32_t number;      /* as in its parcel */
+    struct parcel *asked; /* a copy of the request or call, or NULL */
+    struct bytes item;    /* with bodies; empty: it is not decided yet */
+    struct uuid id;       /* of a delivery */
+    struct op op;         /* that it was judged as the reply to; or number 0 */
+    bool is_logged;
+    bool is_fact;
+};
+
+static struct word *
+word_of(struct list_node *node)
+{
+    return CONTAINER_OF(node, struct word, in_conn);
+}
+
+/* Those can have receipts. */
+static bool
+is_numbered(const struct parcel *p)
+{
+    return parcel_is_asked(p->kind) ||
+           (p->kind == PARCEL_DELIVERY &&
+            CONTAINER_OF(p, const struct delivery, parcel)->is_taken);
+}
+
+static struct word *
+word_new(struct sim_conn *c, const struct parcel *p)
+{
+    struct word *w = mem_calloc(1, sizeof *w);
+    w->conn = c;
+    w->kind = p->kind;
+    w->number = p->number;
+    if (p->kind == PARCEL_DELIVERY)
+        w->id = CONTAINER_OF(p, const struct delivery, parcel)->id;
+    list_push_back(is_numbered(p) ? &c->answers : &c->news, &w->in_conn);
+    return w;
+}
+
+static void
+word_free(struct word *w)
+{
+    list_remove(&w->in_conn);
+    if (list_is_linked(&w->in_unsaid))
+        list_remove(&w->in_unsaid);
+    parcel_free(w->asked);
+    bytes_fini(&w->item);
+    mem_free(w);
+}
+
+static struct word *
+find_numbered(struct sim_conn *c, enum parcel_kind kind, uint32_t number)
+{
+    LIST_FOREACH (node, &c->answers)
+        if (word_of(node)->kind == kind && word_of(node)->number == number)
+            return word_of(node);
+    return NULL;
+}
+
+static void
+write_item(struct bytes *out, struct parcel *parcel)
+{
+    struct codec codec = {.out = out};
+    bytes_clear(out);
+    item_put_down(&codec, parcel);
+    blob_put(codec.last_body);
+}
+
+static bool
+is_same(const struct word *w, struct parcel *parcel)
+{
+    struct bytes item = {0};
+    write_item(&item, parcel);
+    bool is_equal = slice_equal(slice_of(item.data, item.size),
+                                slice_of(w->item.data, w->item.size));
+    bytes_fini(&item);
+    return is_equal;
+}
+
+/* --- At a broker --- */
+
+static struct sim_node *
+node_of(struct sim *s, const struct broker *b)
+{
+    struct sim_node *n = &s->nodes[1];
+    while (n->replica == NULL || replica_broker(n->replica) != b)
+        n++; /* bound: it is one of them */
+    return n;
+}
+
+/* NULL: the client's node has gone on to another leader, and takes nothing of this one. */
+static struct sim_conn *
+conn_at(struct sim *s, const struct broker *b, const struct parcel *parcel)
+{
+    struct sim_conn *c = sim_conn_find(s, parcel->conn);
+    const struct sim_node *n = node_of(s, b);
+    if (c == NULL || s->nodes[c->node].epoch_leader != n->id ||
+        s->nodes[c->node].epoch_floor_ms != replica_state(n->replica)->epoch_floor_ms)
+        return NULL;
+    if (s->is_newest && c->reign != n->reign) {
+        c->reign = n->reign;
+        c->reign_us = s->now_us;
+        c->learned_us = 0;
+    }
+    c->leader = n->id;
+    return c->reign == n->reign ? c : NULL;
+}
+
+void
+words_asked(struct sim *s, const struct broker *b, const struct parcel *parcel)
+{
+    struct sim_conn *c = conn_at(s, b, parcel);
+    checker_asked(s->checker, s, parcel);
+    if (c != NULL && parcel->kind == PARCEL_CLOSED)
+        sim_conn_learned(s, c);
+    if (c == NULL || !sim_conn_listens(c) || !parcel_is_asked(parcel->kind))
+        return;
+    if (find_numbered(c, parcel->kind, parcel->number) != NULL)
+        sim_violation(s, "said: a leader is asked the same of client %u twice",
+                      c->client);
+    /* Only the one that its gateway keeps has the context. */
+    struct guest *guest = guest_find(s->nodes[c->node].gateway, c->number);
+    struct parcel *kept =
+        guest == NULL ? NULL : guest_find_asked(guest, parcel->number);
+    if (kept == NULL)
+        sim_violation(s, "said: a leader is asked what client %u does not wait for",
+                      c->client);
+    word_new(c, parcel)->asked = parcel_copy(kept);
+}
+
+/* NULL: nobody will hear it. */
+static struct word *
+decide(struct sim *s, const struct broker *b, struct parcel *parcel)
+{
+    struct sim_conn *c = conn_at(s, b, parcel);
+    if (c == NULL || !sim_conn_listens(c) || parcel->kind == PARCEL_CLOSED)
+        return NULL;
+    struct word *w =
+        is_numbered(parcel) ? find_numbered(c, parcel->kind, parcel->number) : NULL;
+    if (w == NULL && parcel_is_asked(parcel->kind))
+        sim_violation(s, "order: client %u is answered twice, or what it did not ask",
+                      c->client);
+    if (w == NULL)
+        w = word_new(c, parcel);
+    if (w->item.size == 0)
+        write_item(&w->item, parcel);
+    return w;
+}
+
+void
+words_decided(struct sim *s, const struct broker *b, struct parcel *parcel)
+{
+    struct word *w = decide(s, b, parcel);
+    if (w != NULL)
+        list_push_back(&s->unsaid, &w->in_unsaid);
+}
+
+/* What is said behind a PARCEL_CLOSE is said to nobody. */
+static void
+judge(struct sim *s, struct word *w, const struct parcel *parcel)
+{
+    struct sim_conn *c = w->conn;
+    struct sim_client *client = &s->clients[c->client];
+    w->is_fact = true;
+    if (list_is_linked(&w->in_unsaid))
+        list_remove(&w->in_unsaid);
+    if (!sim_conn_listens(c) || c->closed_reign == c->reign)
+        return;
+    if (parcel->kind == PARCEL_CLOSE) {
+        stay_closed_by_leader(s, c);
+        c->closed_reign = c->reign;
+    }
+    checker_emitted(s->checker, s, c, parcel);
+    if (parcel->kind <= PARCEL_REFUSED && client->kind != CLIENT_LINK)
+        w->op = *client_op(
+            client,
+            get_u64(CONTAINER_OF(parcel, const struct request, parcel)->context));
+}
+
+/* As its gateway will read it. */
+static void
+judge_item(struct sim *s, struct word *w)
+{
+    static struct codec_words texts;
+    struct codec codec = {.words = &texts};
+    struct item_reader reader = {reader_of(slice_of(w->item.data, w->item.size)),
+                                 w->conn->number};
+    struct item item;
+    if (!item_next(&reader, &item) ||
+        (w->asked != NULL ? item_get_answer(&codec, &item, w->asked)
+                          : item_get_news(&codec, &item, &w->asked)) != ST_OK)
+        sim_violation(s, "same-word: an answer cannot be read as it was written");
+    blob_put(codec.last_body);
+    judge(s, w, w->asked);
+}
+
+void
+words_let_out(struct sim *s, const struct broker *b, const struct mail_chain *out)
+{
+    if (out->first != NULL)
+        checker_silent(s, node_of(s, b));
+    for (struct mail *mail = out->first; mail != NULL; mail = mail->next) {
+        struct parcel *parcel = CONTAINER_OF(mail, struct parcel, mail);
+        struct word *w = decide(s, b, parcel);
+        if (w == NULL || w->is_fact)
+            continue;
+        if (w->asked != NULL && w->conn->node != w->conn->leader)
+            judge_item(s, w);
+        else
+            judge(s, w, parcel);
+    }
+}
+
+/* --- In the log --- */
+
+static void
+note_receipt(struct sim *s, const struct item *item, uint64_t term)
+{
+    struct sim_conn *c = sim_conn_find(s, item->conn);
+    struct word *w = NULL;
+    if (s->reigns[c->reign].term != term)
+        return;
+    if (item->kind != PARCEL_DELIVERY)
+        w = find_numbered(c, item->kind, item_number(item));
+    LIST_FOREACH (node, &c->answers) /* each taken one has a receipt, in their order */
+        if (w == NULL && item->kind == PARCEL_DELIVERY &&
+            word_of(node)->kind == item->kind && !word_of(node)->is_logged &&
+            memmem(item->fields.data, item->fields.size, &word_of(node)->id, UUID_SIZE))
+            w = word_of(node);
+    if (w != NULL && sim_conn_listens(c))
+        w->is_logged = true;
+}
+
+void
+words_logged(struct sim *s, const struct rlog_entry *entry)
+{
+    struct entry_reader reader;
+    struct record_receipts receipts;
+    struct item item;
+    if (entry->type != RLOG_COMMAND ||
+        entry_open(&reader, rlog_payload(entry)) != ST_OK)
+        return;
+    while (entry_next_receipts(&reader, &receipts)) {
+        struct item_reader items = item_reader_of(receipts.items);
+        while (item_next(&items, &item))
+            note_receipt(s, &item, entry->term);
+    }
+}
+
+void
+words_judge_logged(struct sim *s, struct sim_node *n, uint64_t floor_ms)
+{
+    struct rlog_status log;
+    rlog_get_status(replica_rlog(n->replica), &log);
+    oracle_applied(s->oracle, s, n, &log);
+    LIST_FOREACH_SAFE (node, &s->unsaid) {
+        struct word *w = CONTAINER_OF(node, struct word, in_unsaid);
+        if (w->conn->node != n->id &&
+            s->nodes[w->conn->node].epoch_floor_ms >= floor_ms)
+            continue;
+        if (!w->is_logged)
+            continue;
+        w->conn->leader = n->id; /* its state has all that the word rests on */
+        w->conn->is_from_log = true;
+        judge_item(s, w);
+        w->conn->is_from_log = false;
+    }
+}
+
+/* --- At the client's node --- */
+
+/* A receipt has no bodies: a message that has gone since is left out. */
+static bool
+lacks_gone_message(struct sim *s, const struct word *w, const struct parcel *parcel)
+{
+    const struct call *call = (const struct call *)(const void *)parcel;
+    return s->nodes[w->conn->node].is_recovering && parcel->kind == PARCEL_CALL &&
+           call->verb == CALL_RECEIVE && call->code == 0 && call->message_count == 0;
+}
+
+void
+words_passed(struct sim *s, struct sim_conn *c, struct parcel *parcel)
+{
+    struct list_node *first = list_first(&c->news);
+    struct word *w = first == NULL ? NULL : word_of(first);
+    if (is_numbered(parcel))
+        w = find_numbered(c, parcel->kind, parcel->number);
+    if (parcel->kind == PARCEL_CLOSE) {
+        if (w == NULL || w->kind != PARCEL_CLOSE)
+            stay_closed_by_node(s, c);
+        return;
+    }
+    if (w == NULL || !w->is_fact)
+        sim_violation(s,
+                      "said: client %u is told what its leader has not said (kind %u)",
+                      c->client, parcel->kind);
+    if (!is_same(w, parcel) && !lacks_gone_message(s, w, parcel))
+        sim_violation(s, "%s: client %u is told another word than was said (kind %u)",
+                      is_numbered(parcel) ? "same-word" : "in-order", c->client,
+                      parcel->kind);
+    word_free(w);
+    c->heard_reign = c->reign;
+    stay_passed(s, c, parcel);
+}
+
+void
+words_end_reign(struct sim *s, struct sim_conn *c)
+{
+    LIST_FOREACH (node, &c->answers) {
+        const struct word *w = word_of(node);
+        bool is_owed = w->kind == PARCEL_DELIVERY
+                           ? w->is_fact
+                           : w->is_logged && !stay_may_be_undone(s);
+        if (is_owed && sim_conn_listens(c))
+            sim_violation(s, "receipt: client %u stays and is not given %s", c->client,
+                          w->kind == PARCEL_DELIVERY ? "a message that it has taken"
+                                                     : "an answer that the log has");
+        if (w->op.number != 0)
+            checker_ask_again(s, c, &w->op);
+    }
+    LIST_FOREACH (node, &c->news)
+        if (word_of(node)->kind == PARCEL_DELIVERY && sim_conn_listens(c))
+            stay_lost(s, c, &word_of(node)->id);
+    words_forget(c);
+}
+
+void
+words_forget(struct sim_conn *c)
+{
+    LIST_FOREACH_SAFE (node, &c->answers)
+        word_free(word_of(node));
+    LIST_FOREACH_SAFE (node, &c->news)
+        word_free(word_of(node));
+}

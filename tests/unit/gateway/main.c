@@ -1,0 +1,18 @@
+/* tests/unit/test-gateway: the unit tests of src/gateway. */
+#include "suites.h"
+
+#include <stdlib.h>
+
+int
+main(void)
+{
+    SRunner *runner = srunner_create(up_suite());
+    srunner_add_suite(runner, down_suite());
+    srunner_add_suite(runner, channel_suite());
+    srunner_add_suite(runner, stay_suite());
+    srunner_add_suite(runner, hub_suite());
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}

@@ -1,0 +1,319 @@
+/* Rig: three.c opens the replicas; steps are made here, for there are clients and losses. */
+#include "tests/unit/gateway/rig.h"
+
+#include "base/mem.h"
+#include "queue/level.h"
+
+#include <check.h>
+#include <stdio.h>
+#include <string.h>
+
+#define MOMENT_MS 20
+
+static struct rig rig;
+
+struct replica *
+rig_replica(int node)
+{
+    return rig.three.nodes[node - 1].replica;
+}
+
+struct queue *
+rig_queue(int node)
+{
+    return state_queue_by_name(replica_state(rig_replica(node)),
+                               slice_from_text("demo"));
+}
+
+const struct gateway_status *
+rig_status(int node)
+{
+    static struct replica_status status;
+    replica_get_status(rig_replica(node), &status);
+    return &status.gateway;
+}
+
+/* --- What clients are told --- */
+
+static void
+describe_message(char *word, size_t size, const struct blob *body, uint32_t body_size)
+{
+    (void)snprintf(word, size, "got(%.*s)", (int)(body_size < 8 ? body_size : 8),
+                   (const char *)body->data);
+}
+
+static void
+describe_call(char *word, size_t size, const struct call *call)
+{
+    if (call->verb == CALL_SEND)
+        rig.replied = call->results[0].id;
+    if (call->code != 0 || (call->results != NULL && call->results[0].code != 0))
+        (void)snprintf(word, size, "refused");
+    if (call->message_count == 0)
+        return;
+    describe_message(word, size, call->messages->body,
+                     call->messages->fields.body_size);
+    rig.delivered = call->messages->handle.id;
+    rig.lease = call->messages->handle.lease;
+}
+
+static void
+note_told(struct bytes *told, const struct parcel *parcel)
+{
+    static const char *const words[PARCEL_ATTACH] = {
+        [PARCEL_NOTICE] = "notice",   [PARCEL_PUSH] = "push",
+        [PARCEL_DRAINED] = "drained", [PARCEL_PROBE] = "probe",
+        [PARCEL_CLOSE] = "close",
+    };
+    const struct request *r = (const void *)parcel;
+    const struct delivery *d = (const void *)parcel;
+    char word[32] = "ok", line[64];
+    if (parcel->kind == PARCEL_CALL) {
+        describe_call(word, sizeof word, (const void *)parcel);
+    } else if (parcel->kind == PARCEL_DELIVERY) {
+        describe_message(word, sizeof word, d->body, d->fields.body_size);
+        rig.delivered = d->id;
+    } else if (!parcel_is_asked(parcel->kind)) {
+        (void)snprintf(word, sizeof word, "%s", words[parcel->kind]);
+    } else if (r->reply.code != 0) {
+        (void)snprintf(word, sizeof word, "refused");
+    } else if (!uuid_is_zero(&r->reply.id)) {
+        rig.replied = r->reply.id;
+    }
+    (void)snprintf(line, sizeof line, "%s%u:%s", told->size > 0 ? " " : "",
+                   (unsigned)parcel->conn, word);
+    bytes_put_text(told, line);
+}
+
+const char *
+rig_told(int node)
+{
+    static char text[512];
+    rig_run(MOMENT_MS);
+    bytes_put_u8(&rig.told[node], 0);
+    (void)snprintf(text, sizeof text, "%s", (const char *)rig.told[node].data);
+    bytes_clear(&rig.told[node]);
+    return text;
+}
+
+/* --- Time --- */
+
+static void
+turn(struct one *n)
+{
+    uint64_t now_ms = rig.three.now_ms;
+    struct mail_chain out = {0};
+    struct verify verify;
+    replica_tick(n->replica, now_ms, one_wall(n));
+    while (n->is_serving && replica_takes_requests(n->replica) &&
+           broker_take_verify(replica_broker(n->replica), &verify))
+        broker_verified(replica_broker(n->replica), verify.conn, true);
+    replica_end_turn(n->replica, now_ms);
+    memdisk_deliver(&n->disk, replica_rlog(n->replica), now_ms);
+    replica_take_parcels(n->replica, now_ms, &out);
+    for (const struct mail *mail = out.first; mail != NULL; mail = mail->next)
+        note_told(&rig.told[n->id], (const void *)mail);
+    parcel_chain_free(&out);
+}
+
+static void
+deliver(const struct sent *s)
+{
+    struct one *to = &rig.three.nodes[s->to - 1];
+    unsigned sort = s->kind == GATEWAY_FRAME ? LOSES_CHANNEL : LOSES_LOG;
+    if (to->has_failed || (rig.loses[s->from][s->to] & sort) != 0)
+        return;
+    rig.bytes[s->from][s->to] += s->body->size;
+    if (replica_receive(to->replica, s->from, s->kind, s->body, rig.three.now_ms) !=
+        ST_OK)
+        ck_abort_msg("a frame of kind %u is refused", s->kind);
+    memdisk_deliver(&to->disk, replica_rlog(to->replica), rig.three.now_ms);
+}
+
+void
+rig_run(uint64_t ms)
+{
+    struct three *t = &rig.three;
+    for (uint64_t end = t->now_ms + ms; t->now_ms < end; t->now_ms++) {
+        for (struct one *n = t->nodes; n < t->nodes + NODES; n++)
+            if (!n->has_failed)
+                turn(n);
+        for (const struct sent *s = t->first; s != NULL; s = s->next)
+            deliver(s);
+        three_drop_frames(t);
+    }
+}
+
+void
+rig_kill(int node)
+{
+    rig.three.nodes[node - 1].has_failed = true;
+    for (int peer = 1; peer <= NODES; peer++)
+        if (peer != node)
+            replica_peer_down(rig_replica(peer), (uint64_t)node, true,
+                              rig.three.now_ms);
+}
+
+static void
+elect(int node)
+{
+    rig.three.only = (uint64_t)node;
+    for (int ms = 0; ms < 9000 && !rig.three.nodes[node - 1].is_serving; ms++)
+        rig_run(1);
+    ck_assert(rig.three.nodes[node - 1].is_serving);
+}
+
+void
+rig_fail_over(int next)
+{
+    rig_run(MOMENT_MS);
+    rig_kill(OLD);
+    elect(next);
+    rig_run(MOMENT_MS);
+}
+
+enum status
+rig_batch_status(uint64_t batch)
+{
+    return replica_batch_status(rig_replica(OLD), replica_lead_count(rig_replica(OLD)),
+                                batch);
+}
+
+uint64_t
+rig_create(const char *name)
+{
+    struct queue_spec spec = {.name = slice_from_text(name)};
+    uint64_t batch = 0;
+    settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
+    ck_assert_int_eq(
+        broker_create_queue(replica_broker(rig_replica(OLD)), &spec, &batch), ST_OK);
+    return batch;
+}
+
+struct rig *
+rig_begin(void)
+{
+    uint64_t batch;
+    memset(&rig, 0, sizeof rig);
+    three_start(&rig.three);
+    elect(OLD);
+    ck_assert_int_eq(
+        broker_raise_level(replica_broker(rig_replica(OLD)), HF_LEVEL_NOW, &batch),
+        ST_OK);
+    (void)rig_create("demo");
+    rig_run(300);
+    for (int node = 1; node <= NODES; node++)
+        ck_assert_int_eq(replica_welcome(rig_replica(node)), REPLICA_SERVES);
+    return &rig;
+}
+
+void
+rig_end(void)
+{
+    for (int node = 1; node <= NODES; node++) {
+        struct one *n = &rig.three.nodes[node - 1];
+        ck_assert_uint_eq(n->differences, 0);
+        if (n->is_serving)
+            ck_assert_pstr_eq(broker_check(replica_broker(n->replica)), NULL);
+        bytes_fini(&rig.told[node]);
+    }
+    three_end(&rig.three);
+}
+
+/* --- What clients ask --- */
+
+void
+rig_ask(int node, void *parcel)
+{
+    replica_handle(rig_replica(node), parcel);
+}
+
+struct request *
+rig_request(enum parcel_kind kind, uint64_t conn)
+{
+    return request_new(kind, conn, slice_of(NULL, 0));
+}
+
+struct request *
+rig_login(uint64_t conn, enum login_role role)
+{
+    struct request *r = rig_request(PARCEL_LOGIN, conn);
+    r->login->queue = rig_queue(HOME)->number;
+    r->login->role = role;
+    r->login->has_capacity = role == ROLE_SUBSCRIBER;
+    r->login->capacity = 10;
+    return r;
+}
+
+struct request *
+rig_link(uint64_t conn, bool is_taking)
+{
+    struct request *r = rig_request(PARCEL_LOGIN, conn);
+    r->login->link = (struct link_fields){4, "demo", .is_taking = is_taking};
+    r->login->role = ROLE_SUBSCRIBER;
+    return r;
+}
+
+struct request *
+rig_message(uint64_t conn, const char *body)
+{
+    struct request *r = rig_request(PARCEL_PUBLISH, conn);
+    r->publish.fields = message_fields_default();
+    ck_assert(publish_set_parts(
+        &r->publish, &(struct publish_parts){.body = slice_from_text(body)}));
+    return r;
+}
+
+struct request *
+rig_settle(uint64_t conn, struct uuid id, enum outcome outcome)
+{
+    struct request *r = rig_request(PARCEL_SETTLE, conn);
+    r->settle = (struct settle_fields){id, .has_id = true, .outcome = outcome};
+    return r;
+}
+
+struct request *
+rig_credit(uint64_t conn, uint64_t limit, uint64_t drain)
+{
+    struct request *r = rig_request(PARCEL_CAPACITY, conn);
+    r->credit = (struct credit_fields){limit, drain};
+    return r;
+}
+
+struct request *
+rig_admin(uint64_t conn, enum admin_command command)
+{
+    struct request *r = rig_request(PARCEL_ADMIN, conn);
+    r->admin->command = command;
+    return r;
+}
+
+struct call *
+rig_receive(uint64_t conn)
+{
+    struct call *call = call_new(CALL_RECEIVE, conn, slice_from_text("demo"), 1);
+    call->has_wait = call->has_lease = true;
+    call->wait_secs = call->lease_secs = 20;
+    return call;
+}
+
+static void
+expect_ok(int node, struct request *r)
+{
+    char ok[32];
+    (void)snprintf(ok, sizeof ok, "%u:ok", (unsigned)r->parcel.conn);
+    rig_ask(node, r);
+    expect_told(node, ok);
+}
+
+void
+rig_log_in(int node, uint64_t conn, enum login_role role)
+{
+    expect_ok(node, rig_login(conn, role));
+}
+
+void
+rig_publish(int node, uint64_t conn, const char *body)
+{
+    expect_ok(node, rig_message(conn, body));
+}

@@ -1,0 +1,13 @@
+/* The suites of tests/unit/test-gateway. */
+#ifndef HF_TESTS_UNIT_GATEWAY_SUITES_H
+#define HF_TESTS_UNIT_GATEWAY_SUITES_H
+
+#include <check.h>
+
+Suite *channel_suite(void);
+Suite *down_suite(void);
+Suite *hub_suite(void);
+Suite *stay_suite(void);
+Suite *up_suite(void);
+
+#endif

@@ -1,0 +1,359 @@
+/* A channel from a hub to a gateway, over a link that the test holds in its hands. Item n is a
+ * delivery for client n. */
+#include "gateway/channel.h"
+
+#include "base/mem.h"
+#include "suites.h"
+
+#include <string.h>
+
+#define BEAT_MS 200
+#define ON_LINK 256
+#define HUB     0
+#define GATEWAY 1
+
+struct end {
+    struct gateway_sender sender;
+    struct channel channel;
+    struct blob *sent[ON_LINK]; /* and not arrived */
+    size_t sent_count;
+};
+
+static struct end ends[2];
+static struct codec reader;
+static uint64_t now_ms, spoken, random_state;
+static uint64_t put_count, got_count;
+static size_t longest_bytes;
+
+static void
+send_cb(void *ctx, uint64_t peer, const struct rlog_frame *frame)
+{
+    struct end *e = ctx;
+    (void)peer;
+    ck_assert_uint_lt(e->sent_count, ON_LINK);
+    e->sent[e->sent_count++] = blob_copy(frame->head);
+    longest_bytes = frame->head.size > longest_bytes ? frame->head.size : longest_bytes;
+}
+
+static struct codec_message
+find_none_cb(void *ctx, const struct uuid *id)
+{
+    (void)ctx;
+    (void)id;
+    return (struct codec_message){NULL, NULL};
+}
+
+static void
+set_up(void)
+{
+    for (struct end *e = ends; e < ends + 2; e++) {
+        e->sender = (struct gateway_sender){.send_cb = send_cb, .ctx = e};
+        channel_init(&e->channel, &e->sender, 1, BEAT_MS);
+    }
+    reader = (struct codec){.find_cb = find_none_cb};
+    now_ms = 1;
+    spoken = put_count = got_count = longest_bytes = 0;
+}
+
+static void
+lose(int from, size_t i)
+{
+    struct end *e = &ends[from];
+    blob_put(e->sent[i]);
+    memmove(e->sent + i, e->sent + i + 1,
+            (--e->sent_count - i) * sizeof(struct blob *));
+}
+
+static void
+tear_down(void)
+{
+    for (int i = 0; i < 2; i++) {
+        while (ends[i].sent_count > 0)
+            lose(i, 0);
+        channel_fini(&ends[i].channel);
+    }
+    blob_put(reader.last_body);
+}
+
+static void
+put_body(struct blob *body, uint8_t durability)
+{
+    struct delivery *d = mem_alloc(sizeof *d);
+    *d =
+        (struct delivery){.parcel = {.conn = put_count++, .kind = PARCEL_DELIVERY},
+                          .has_id = true,
+                          .body = blob_get(body),
+                          .fields = {.body_size = body->size, .durability = durability},
+                          .deliveries = body->data[0]};
+    channel_put(&ends[HUB].channel, &d->parcel);
+}
+
+/* So many with one body, which is made of the byte that they have as deliveries. */
+static void
+put(unsigned count, size_t size_bytes, uint8_t durability)
+{
+    struct blob *body = blob_new(size_bytes);
+    memset(body->data, (uint8_t)put_count, size_bytes);
+    while (count-- > 0)
+        put_body(body, durability);
+    blob_put(body);
+}
+
+static void
+flush(int end)
+{
+    const struct gateway_head head = {.type = end == HUB ? GATEWAY_DOWN : GATEWAY_UP,
+                                      .spoken = end == HUB ? spoken : 0};
+    channel_flush(&ends[end].channel, &head, now_ms);
+}
+
+/* It stays on the link. */
+static void
+arrive(int from, size_t i)
+{
+    struct gateway_head head;
+    struct blob *frame = blob_copy(blob_slice(ends[from].sent[i]));
+    ck_assert_int_eq(gateway_frame_read(blob_slice(frame), &head), ST_OK);
+    ck_assert_int_eq(channel_receive(&ends[!from].channel, &head, frame, now_ms),
+                     ST_OK);
+    blob_put(frame);
+}
+
+static void
+pass(int from)
+{
+    for (flush(from); ends[from].sent_count > 0; lose(from, 0))
+        arrive(from, 0);
+}
+
+/* As a node does whose state has no message. */
+static void
+take_all(void)
+{
+    struct channel *ch = &ends[GATEWAY].channel;
+    const struct gateway_head *head = NULL;
+    struct item item;
+    while (channel_peek(ch, &item, &head) == ST_OK) {
+        struct parcel *parcel = NULL;
+        enum status st = item_get_news(&reader, &item, &parcel);
+        if (st == ST_AGAIN) {
+            channel_ask_for_bodies(ch);
+            return;
+        }
+        ck_assert_int_eq(st, ST_OK);
+        const struct delivery *d = CONTAINER_OF(parcel, struct delivery, parcel);
+        ck_assert_uint_eq(parcel->conn, got_count++);
+        ck_assert_uint_eq(d->body->size, d->fields.body_size);
+        ck_assert(d->body->data[0] == d->deliveries &&
+                  d->body->data[d->body->size - 1] == d->deliveries);
+        parcel_free(parcel);
+        channel_take(ch);
+    }
+}
+
+static void
+beats(unsigned count)
+{
+    while (count-- > 0) {
+        now_ms += BEAT_MS;
+        pass(HUB);
+        take_all();
+        pass(GATEWAY);
+    }
+}
+
+START_TEST(a_parcel_is_kept_until_it_is_taken)
+{
+    put(3, 10, 0);
+    pass(HUB);
+    pass(GATEWAY);
+    ck_assert_uint_eq(ends[HUB].channel.acked, 0);
+    beats(1);
+    ck_assert(got_count == 3 && list_is_empty(&ends[HUB].channel.parcels));
+    ck_assert_uint_eq(channel_deadline(&ends[HUB].channel), now_ms + BEAT_MS);
+}
+END_TEST
+
+START_TEST(a_beat_shows_that_the_last_frame_was_lost)
+{
+    put(3, 10, 0);
+    spoken = 9;
+    flush(HUB);
+    lose(HUB, 0);
+    beats(1);
+    ck_assert(got_count == 0 && ends[GATEWAY].channel.spoken == 0);
+    beats(1);
+    ck_assert(got_count == 3 && ends[GATEWAY].channel.spoken == 9);
+}
+END_TEST
+
+START_TEST(a_gap_is_filled_once_however_often_it_is_asked_for)
+{
+    for (int i = 0; i < 4; i++) {
+        put(1, 10, 0);
+        flush(HUB);
+    }
+    lose(HUB, 1);
+    pass(HUB);
+    flush(GATEWAY);
+    for (int i = 0; i < 3; i++) {
+        arrive(GATEWAY, 0);
+        flush(HUB);
+    }
+    ck_assert_uint_eq(ends[HUB].sent_count, 1);
+    beats(1);
+    ck_assert_uint_eq(got_count, 4);
+}
+END_TEST
+
+START_TEST(no_more_than_a_window_waits_at_the_other_end)
+{
+    size_t size_bytes = LIMIT_CHANNEL_FRAME_BYTES / 2;
+    for (int i = 0; i < 40; i++)
+        put(1, size_bytes, 0);
+    spoken = 9;
+    for (int i = 0; i < 3; i++, now_ms += BEAT_MS) {
+        pass(HUB);
+        pass(GATEWAY);
+    }
+    ck_assert_uint_eq(ends[GATEWAY].channel.received, LIMIT_CHANNEL_BYTES / size_bytes);
+    take_all();
+    ck_assert_uint_eq(ends[GATEWAY].channel.spoken, 0);
+    ck_assert_uint_eq(channel_deadline(&ends[GATEWAY].channel), 0);
+    beats(3);
+    ck_assert(got_count == 40 && ends[GATEWAY].channel.spoken == 9);
+}
+END_TEST
+
+/* Else the gateway would keep all receipts, and the bodies of those that take a message. Here
+ * item n rests on entry n + 1. */
+START_TEST(a_sender_that_never_catches_up_still_says_how_far_it_has_spoken)
+{
+    for (int round = 0; round < 8; round++) {
+        while (put_count < got_count + 24)
+            put(1, LIMIT_CHANNEL_FRAME_BYTES / 2, 0);
+        spoken = put_count;
+        beats(1);
+        ck_assert_uint_lt(got_count, put_count);
+        ck_assert_uint_le(ends[GATEWAY].channel.spoken, got_count);
+    }
+    ck_assert_uint_ge(ends[GATEWAY].channel.spoken, got_count / 2);
+}
+END_TEST
+
+/* Of its three parts none is lost, or one. */
+START_TEST(a_long_item_goes_in_parts)
+{
+    put(2, 9 * LIMIT_CHANNEL_FRAME_BYTES, 0);
+    flush(HUB);
+    ck_assert_uint_eq(ends[HUB].sent_count, 3);
+    if (_i < 3)
+        lose(HUB, (size_t)_i);
+    beats(3);
+    ck_assert_uint_eq(got_count, 2);
+    ck_assert_uint_le(longest_bytes, 4 * LIMIT_CHANNEL_FRAME_BYTES + UINT8_MAX);
+    /* The next one may have a password. */
+    ck_assert(ends[HUB].channel.frame.is_secret &&
+              ends[GATEWAY].channel.parts.is_secret);
+}
+END_TEST
+
+START_TEST(messages_come_whole_for_a_while_when_one_was_lacking)
+{
+    put(1, 1000, 0);
+    put(2, 1001, 1);
+    beats(1);
+    ck_assert_uint_eq(got_count, 1);
+    put(1, 1002, 1);
+    beats(1);
+    ck_assert_uint_eq(got_count, 4);
+    beats(5);
+    longest_bytes = 0;
+    put(1, 1003, 1);
+    flush(HUB);
+    ck_assert_uint_lt(longest_bytes, 100);
+}
+END_TEST
+
+static size_t
+below(size_t count)
+{
+    random_state = random_state * UINT64_C(6364136223846793005) + 1442695040888963407u;
+    return (size_t)(random_state >> 33) % count;
+}
+
+static void
+do_anything(void)
+{
+    int end = (int)below(2);
+    size_t count = ends[end].sent_count;
+    size_t what = count > ON_LINK / 4 ? 9 : below(10);
+    size_t i = count == 0 || below(2) == 0 ? 0 : below(count);
+    now_ms += below(BEAT_MS / 2);
+    if (what == 0)
+        put(1 + (unsigned)below(3), below(40) == 0 ? 5 * LIMIT_CHANNEL_FRAME_BYTES : 20,
+            (uint8_t)below(2));
+    else if (what == 1)
+        take_all();
+    else if (what < 5)
+        flush(end);
+    else if (count > 0 && what < 9)
+        arrive(end, i);
+    if (what > 5 && count > 0)
+        lose(end, i);
+}
+
+START_TEST(items_come_once_and_in_order_whatever_the_link_does)
+{
+    random_state = (uint64_t)_i;
+    for (int step = 0; step < 1000; step++) {
+        spoken = put_count;
+        do_anything();
+        ck_assert_uint_le(ends[GATEWAY].channel.spoken, got_count);
+    }
+    beats(30);
+    ck_assert_uint_eq(got_count, put_count);
+    ck_assert_uint_eq(ends[HUB].channel.acked, put_count);
+    ck_assert_uint_eq(ends[HUB].channel.flying_bytes, 0);
+}
+END_TEST
+
+START_TEST(what_no_channel_says_is_refused)
+{
+    const struct gateway_head wrong[] = {
+        {.taken = 2},
+        {.again = 1, .again_from = 2},
+        {.count = 1, .total_bytes = 4, .offset = 2, .payload = slice_of("abc", 3)},
+    };
+    struct gateway_head head;
+    put(1, 10, 0);
+    for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++)
+        ck_assert_int_eq(channel_receive(&ends[HUB].channel, &wrong[i], NULL, now_ms),
+                         ST_INVALID);
+    flush(GATEWAY);
+    struct slice frame = blob_slice(ends[GATEWAY].sent[0]);
+    for (size_t size = 0; size < frame.size; size++)
+        ck_assert_int_eq(
+            gateway_frame_read(slice_of(slice_end(frame) - size, size), &head),
+            ST_INVALID);
+}
+END_TEST
+
+Suite *
+channel_suite(void)
+{
+    Suite *s = suite_create("channel");
+    TCase *t = tcase_create("channel");
+    tcase_add_checked_fixture(t, set_up, tear_down);
+    tcase_add_test(t, a_parcel_is_kept_until_it_is_taken);
+    tcase_add_test(t, a_beat_shows_that_the_last_frame_was_lost);
+    tcase_add_test(t, a_gap_is_filled_once_however_often_it_is_asked_for);
+    tcase_add_test(t, no_more_than_a_window_waits_at_the_other_end);
+    tcase_add_test(t, a_sender_that_never_catches_up_still_says_how_far_it_has_spoken);
+    tcase_add_loop_test(t, a_long_item_goes_in_parts, 0, 4);
+    tcase_add_test(t, messages_come_whole_for_a_while_when_one_was_lacking);
+    tcase_add_loop_test(t, items_come_once_and_in_order_whatever_the_link_does, 0, 12);
+    tcase_add_test(t, what_no_channel_says_is_refused);
+    suite_add_tcase(s, t);
+    return s;
+}
