@@ -38,7 +38,7 @@ export class Work {
 // --- WebSocket ---
 
 /** Gives each frame to take(). What is sent in answer to one read leaves in one write, as from a fast client. */
-function onFrames({ socket, frames }, take) {
+export function onFrames({ socket, frames }, take) {
   const stream = socket._socket;
   for (const frame of frames.splice(0)) take(frame);
   socket.removeAllListeners("message").on("message", (data) => {
@@ -79,7 +79,7 @@ async function connectWebSocket({ cluster, node, body, durability, nextKey }, wi
 
 const entries = (items) => items.map((item, i) => ({ Id: String(i), ...item }));
 
-function sqs({ cluster, queue, body, nextKey }) {
+export function sqs({ cluster, queue, body, nextKey }) {
   const request = (action, parameters) => sqsRequest(cluster.info.access_key, action, { QueueUrl: queue, ...parameters });
   const oneOrBatch = (action, items) => (items.length === 1 ? request(action, items[0]) : request(`${action}Batch`, { Entries: entries(items) }));
   return {
@@ -91,7 +91,7 @@ function sqs({ cluster, queue, body, nextKey }) {
   };
 }
 
-function smq({ cluster, queue, body }) {
+export function smq({ cluster, queue, body }) {
   const request = (method, path, xml) => smqRequest(cluster.info.access_key, method, `/queues/${queue}${path}`, xml);
   const element = (name, text) => `<${name}>${text}</${name}>`;
   const message = element("Message", element("MessageBody", body));

@@ -1,0 +1,75 @@
+// Three nodes, each in a network namespace of its own, on a bridge in that of this program. A node's end of its cable is called
+// "cable". The namespaces have no names, so they end with their processes.
+import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { Cluster, program } from "../../e2e/lib.mjs";
+import { run } from "./cluster.mjs";
+
+const IDS = [1, 2, 3];
+const hostOf = (id) => `10.99.0.${id}`;
+const shell = (line) => execFileSync("sh", ["-ec", line], { encoding: "utf8" });
+
+export class Lan {
+  #holders = {}; // by id: the process that keeps the namespace
+
+  /** This program begins again in a network of its own, and there gets the Lan. Undefined where that is not possible. */
+  static async enter() {
+    if (process.env.DRILL_OWN_LAN) return new Lan().#lay();
+    const own = process.geteuid() === 0 ? ["--net"] : ["--user", "--map-root-user", "--net"];
+    if (spawnSync("unshare", [...own, "sh", "-c", "ip link add type bridge && ip link add type veth"]).status !== 0) return undefined;
+    const again = spawn("unshare", [...own, ...process.argv], { stdio: "inherit", env: { ...process.env, DRILL_OWN_LAN: "1" } });
+    for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => again.kill(signal));
+    process.exit((await once(again, "exit"))[0] ?? 1);
+  }
+
+  async #lay() {
+    shell(`ip link set lo up; ip link add lan type bridge; ip address add ${hostOf(100)}/24 dev lan; ip link set lan up`);
+    for (const id of IDS) {
+      const holder = spawn("unshare", ["--net", "sh", "-c", "echo; exec cat"]);
+      await once(holder.stdout, "data");
+      this.#holders[id] = holder.pid;
+      shell(`ip link add node${id} type veth peer name cable netns ${holder.pid}; ip link set node${id} master lan up`);
+      this.at(id, `ip address add ${hostOf(id)}/24 dev cable; ip link set lo up; ip link set cable up`);
+    }
+    return this;
+  }
+
+  #inside(id) {
+    return `nsenter --net=/proc/${this.#holders[id]}/ns/net`;
+  }
+
+  /** What a line of shell prints in the network of that node. */
+  at(id, line) {
+    return shell(`${this.#inside(id)} sh -ec '${line}'`);
+  }
+
+  /** A Cluster of the programs in HOLDFAST_BIN, with the doors that have TLS. */
+  async up(set) {
+    const bin = mkdtempSync(join(tmpdir(), "holdfast-lan-"));
+    process.on("exit", () => rmSync(bin, { recursive: true }));
+    const starts = IDS.map((id) => `*/node${id}/*) exec ${this.#inside(id)} "${resolve(program("server", "holdfastd"))}" "$@" ;;`);
+    const doors = "# local-cluster looks in here for the doors: amqp-tls-listen pull-tls-listen";
+    writeFileSync(join(bin, "holdfastd"), ["#!/bin/sh", doors, "case $2 in", ...starts, "esac\n"].join("\n"), { mode: 0o755 });
+    symlinkSync(resolve(program("ctl", "holdfastctl")), join(bin, "holdfastctl"));
+    const ports = { "cluster-listen": 7000, "client-listen": 9443, "client-advertise": 9443, "amqp-tls-listen": 5671, "pull-tls-listen": 9444 };
+    const addresses = Object.fromEntries(Object.entries(ports).map(([key, port]) => [key, `${hostOf("{id}")}:${port}`]));
+    process.env.HOLDFAST_BIN = bin; // also for a node that is started again
+    const cluster = await Cluster.up({ set: { "initial-cluster": IDS.map((id) => `${id}=${hostOf(id)}:7000`).join(), ...addresses, ...set } });
+    for (const node of cluster.info.nodes) {
+      const host = hostOf(node.id);
+      Object.assign(node, { host, url: `wss://${host}:9443/`, amqps: `amqps://${host}:5671`, pulls: `https://${host}:9444` });
+    }
+    return cluster;
+  }
+
+  /** What that node and the others send each other goes to nobody, and nobody is told. Clients still reach it. Gives the cure. */
+  async cutOff(id) {
+    const pairs = IDS.filter((other) => other !== id).flatMap((other) => [[id, other], [other, id]]);
+    const neighbours = (verb, more) => pairs.map(([from, to]) => `${this.#inside(from)} ip neighbour ${verb} ${hostOf(to)} dev cable ${more}`).join("; ");
+    await run("sh", ["-ec", neighbours("replace", "lladdr 02:00:00:00:00:00")]);
+    return () => run("sh", ["-ec", neighbours("delete", "")]);
+  }
+}
