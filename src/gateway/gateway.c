@@ -188,6 +188,7 @@ watch_service(struct gateway *g, struct gateway_view view, uint64_t now_ms)
 void
 gateway_turn(struct gateway *g, struct gateway_view view, uint64_t now_ms)
 {
+    g->now_ms = now_ms;
     if (g->has_old_requests && view.is_leading && g->state->level >= HF_LEVEL_STAY) {
         g->has_old_requests = false;
         g->blind_index = g->state->applied + 1; /* their last batch may be open */

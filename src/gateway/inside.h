@@ -40,6 +40,7 @@ struct gateway {
     struct list guests;
     struct guest *last_guest; /* the last one looked up, or NULL */
     uint32_t last_number;
+    uint64_t now_ms; /* of this turn */
     /* The reign that it is in, and its channel there. */
     uint64_t reign;
     uint64_t leader;

@@ -5,6 +5,7 @@
 #include "gateway/inside.h"
 
 #include "base/mem.h"
+#include "parcel/call.h"
 #include "queue/level.h"
 
 #include <stdio.h>
@@ -187,13 +188,31 @@ attach_all(struct gateway *g)
     g->attaches = g->channel.put;
 }
 
+/* Its client gives up a little after the time that it has asked for. */
+static void
+shorten_wait(const struct gateway *g, struct call *call)
+{
+    const struct queue *q =
+        state_queue_by_name(g->state, slice_of(call->queue, call->queue_size));
+    uint64_t waited_secs = (g->now_ms - call->asked_ms) / 1000;
+    if (q == NULL || (call->verb != CALL_RECEIVE && call->verb != CALL_PEEK))
+        return;
+    uint64_t secs = call->has_wait ? call->wait_secs : q->settings[SETTING_WAIT_SECS];
+    call->has_wait = true;
+    call->wait_secs = (uint32_t)(secs > waited_secs ? secs - waited_secs : 0);
+    call->asked_ms += 1000 * waited_secs;
+}
+
 static void
 ask_all_again(struct gateway *g)
 {
     LIST_FOREACH (in_guests, &g->guests) {
         struct guest *guest = guest_of(in_guests);
-        LIST_FOREACH (node, &guest->asked)
+        LIST_FOREACH (node, &guest->asked) {
+            if (asked_of(node)->kind == PARCEL_CALL)
+                shorten_wait(g, CONTAINER_OF(asked_of(node), struct call, parcel));
             guest_ask(g, guest, asked_of(node));
+        }
         if (guest->is_closed && !list_is_empty(&guest->asked))
             guest_put_closed(g, guest);
     }

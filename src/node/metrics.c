@@ -228,7 +228,7 @@ metrics_not_ready(const struct metrics *m)
     if (log->role == RLOG_LEADER && !m->replica.is_serving)
         return "this node leads, and is about to serve";
     if (log->role != RLOG_LEADER && !m->takes_clients)
-        return "the leader does not answer this node yet, or this node has not caught "
-               "up";
+        return "the leader does not answer, or this node is behind with its log or its "
+               "requests";
     return NULL;
 }

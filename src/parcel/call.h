@@ -136,6 +136,8 @@ struct call {
     bool has_lease; /* RECEIVE: else the queue's lease-secs */
     uint32_t wait_secs;
     uint32_t lease_secs;
+    uint64_t
+        asked_ms; /* its gateway's own: a poll that is asked again waits for the rest */
 
     /* SEND */
     struct call_send *send;

@@ -1,4 +1,5 @@
 // The drill `stay`: the faults, and the verdict. The clients are in crowd.mjs. Times are printed and not judged.
+import { fork } from "node:child_process";
 import { once } from "node:events";
 import net from "node:net";
 import { monitorEventLoopDelay } from "node:perf_hooks";
@@ -117,6 +118,23 @@ async function makeBusy(leader) {
   sleepNow(4 * rng.next());
 }
 
+let witnesses;
+
+function startWitnesses(leader) {
+  const login = cluster.ctl(leader, "queue", "create", "witness").logins.subscriber;
+  witnesses = nodes.map(({ url }) => {
+    const child = fork(new URL("witness.mjs", import.meta.url));
+    child.send({ url: `${url}witness`, ca: String(cluster.ca), login });
+    return child;
+  });
+}
+
+/** The longest pause since they were last asked, at the other nodes. */
+async function askWitnesses(leader) {
+  const pauses = await Promise.all(witnesses.map(async (child) => (child.send(0), await once(child, "message"))[0]));
+  return Math.max(...pauses.filter((_, i) => nodes[i] !== leader));
+}
+
 async function round(fault) {
   await inTurn(members.filter((member) => member.node !== member.home), (member) => member.goHome());
   const leader = await whole();
@@ -126,6 +144,7 @@ async function round(fault) {
   const own = members.filter((member) => member.node === leader);
   const others = members.filter((member) => member.node !== leader);
   const closedBefore = crowd.closed.length;
+  await askWitnesses(leader);
   await makeBusy(leader);
   for (const member of members) member.longestMs = 0;
   crowd.struck = now();
@@ -135,7 +154,7 @@ async function round(fault) {
   await served();
   const longest = (some) => some.reduce((ms, member) => Math.max(ms, member.longestMs), 0);
   const backMs = own.reduce((ms, member) => Math.max(ms, member.backAt - crowd.struck), 0);
-  return { closed: crowd.closed.length - closedBefore, othersMs: longest(others), ownMs: fault === FAULTS.killed ? backMs : longest(own) };
+  return { closed: crowd.closed.length - closedBefore, othersMs: longest(others), witnessMs: await askWitnesses(leader), ownMs: fault === FAULTS.killed ? backMs : longest(own) };
 }
 
 async function drill(name) {
@@ -147,7 +166,7 @@ async function drill(name) {
   const quantiles = (key) => [0.5, 0.99].map((share) => Math.round(rounds.map((r) => r[key]).sort((a, b) => a - b)[Math.floor(ROUNDS * share)]));
   const times = (key) => `p50 ${quantiles(key).join(" ms, p99 ")} ms`;
   const own = name === "killed" ? "the dead node's clients are all back after" : "at the old leader";
-  console.log(`${name} x ${ROUNDS}: ${rounds.reduce((sum, r) => sum + r.closed, 0)} closed on living nodes; longest pause at the other nodes ${times("othersMs")}; ${own} ${times("ownMs")}`);
+  console.log(`${name} x ${ROUNDS}: ${rounds.reduce((sum, r) => sum + r.closed, 0)} closed on living nodes; longest pause at the other nodes ${times("othersMs")} (of a client in its own process ${times("witnessMs")}); ${own} ${times("ownMs")}`);
   await callTheRoll();
 }
 
@@ -164,6 +183,7 @@ const delay = monitorEventLoopDelay();
 try {
   const { id } = await whole();
   for (const queue of Crowd.QUEUES) cluster.ctl(id, "queue", "create", queue);
+  startWitnesses(id);
   await inTurn(members, (member) => member.connect());
   delay.enable();
   for (const name of chosen) {

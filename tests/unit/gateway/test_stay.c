@@ -202,6 +202,20 @@ START_TEST(a_poll_gets_the_lease_that_the_log_has_or_waits_on)
 }
 END_TEST
 
+START_TEST(a_poll_waits_no_longer_for_being_asked_again)
+{
+    struct call *call = rig_receive(1);
+    call->has_wait = true;
+    call->wait_secs = 10;
+    rig_ask(HOME, call);
+    rig_run(6000);
+    rig_fail_over(NEXT);
+    expect_told(HOME, "");
+    rig_run(5000);
+    expect_told(HOME, "1:ok");
+}
+END_TEST
+
 START_TEST(who_has_the_old_password_is_not_attached)
 {
     const struct record_login_set set = {.role = ROLE_SUBSCRIBER, .login.salt = {7}};
@@ -305,6 +319,7 @@ stay_suite(void)
         a_taking_link_gets_from_the_log_what_its_queue_has_lost,
         a_taking_link_that_was_told_nothing_yet_gets_all_in_order,
         a_poll_gets_the_lease_that_the_log_has_or_waits_on,
+        a_poll_waits_no_longer_for_being_asked_again,
         who_has_the_old_password_is_not_attached,
         a_listener_gets_the_notice_that_it_has_missed,
         a_client_whose_command_may_have_run_is_closed,
