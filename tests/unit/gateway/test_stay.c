@@ -24,6 +24,14 @@ lose_answers(void)
     rig->loses[OLD][HOME] = LOSES_CHANNEL;
 }
 
+static void
+hand_over(int next)
+{
+    rig->three.only = 0;
+    ck_assert_int_eq(
+        replica_transfer(rig_replica(OLD), (uint64_t)next, rig->three.now_ms), ST_OK);
+}
+
 START_TEST(a_publish_that_the_log_has_is_answered_from_there)
 {
     rig_log_in(HOME, 1, ROLE_PUBLISHER);
@@ -292,15 +300,30 @@ START_TEST(a_hand_over_keeps_messages_of_durability_0_once)
     r->publish.fields.durability = 0;
     rig_ask(HOME, r);
     expect_told(OLD, "2:got(a)");
-    rig->three.only = 0;
     rig->loses[OLD][HOME] = LOSES_NOTHING; /* no beat shows the gap in time */
-    ck_assert_int_eq(
-        replica_transfer(rig_replica(OLD), (uint64_t)NEXT, rig->three.now_ms), ST_OK);
+    hand_over(NEXT);
     expect_told(HOME, "1:ok");
     ck_assert_uint_eq(rig_status(HOME)->recovered_total, 1);
     rig_ask(OLD, rig_settle(2, rig->delivered, OUTCOME_ACK));
     expect_told(OLD, "2:ok");
     ck_assert_uint_eq(rig_queue(NEXT)->counts.messages, 0);
+}
+END_TEST
+
+/* A change of queues holds the delivery, and no state has its message any more. */
+START_TEST(a_taking_link_of_the_old_leader_gets_what_was_committed_and_held)
+{
+    rig_ask(OLD, rig_link(1, true));
+    rig_ask(OLD, rig_credit(1, 3, 0));
+    expect_told(OLD, "1:ok 1:ok");
+    rig->loses[HOME][OLD] = LOSES_CHANNEL;
+    (void)rig_create("other");
+    rig_ask(OTHER, rig_message(9, "a"));
+    expect_told(OLD, "");
+    ck_assert_uint_eq(rig_queue(OLD)->counts.messages, 0);
+    hand_over(NEXT);
+    rig_run(200);
+    expect_told(OLD, "1:got(a)");
 }
 END_TEST
 
@@ -325,6 +348,7 @@ stay_suite(void)
         a_client_whose_command_may_have_run_is_closed,
         the_clients_of_a_leader_that_was_cut_off_stay,
         a_hand_over_keeps_messages_of_durability_0_once,
+        a_taking_link_of_the_old_leader_gets_what_was_committed_and_held,
     };
     Suite *s = suite_create("stay");
     TCase *t = tcase_create("stay");
