@@ -216,6 +216,7 @@ struct search {
     bool has_key;
     uint32_t most;
     uint32_t count;
+    uint64_t after;   /* a sequence number: many messages have the same time */
     uint64_t next_ms; /* of the first one that is left out; 0: none is */
     uint64_t read_bytes;
 };
@@ -270,13 +271,15 @@ search_cb(void *ctx, struct slice bytes)
     struct record_publish p;
     s->read_bytes += bytes.size;
     while (topic_read_message(&bytes, &p) == ST_OK) {
-        if (!is_match(s, &p))
+        uint64_t sequence = envelope_read(p.envelope).sequence;
+        if (sequence <= s->after || !is_match(s, &p))
             continue;
         if (s->count == s->most) {
             s->next_ms = p.fields.received_ms;
             return;
         }
         s->count++;
+        s->after = sequence;
         put_message(&s->draft, &p);
     }
 }
@@ -306,12 +309,9 @@ answer_find_cb(void *ctx,
     if (s->next_ms != 0) {
         command_time(s->next_ms, next);
         json_put_u64(&s->draft.w, "next_ms", s->next_ms);
-        if (s->next_ms == s->scope.from_ms) /* it would be this page again */
-            bytes_put_text(
-                &s->draft.text,
-                "; there are more of this millisecond: give a larger --count");
-        else
-            bytes_printf(&s->draft.text, "; there are more: --from %s", next);
+        json_put_u64(&s->draft.w, "next_after", s->after);
+        bytes_printf(&s->draft.text, "; there are more: --from %s --after %" PRIu64,
+                     next, s->after);
     }
     draft_answer(&s->draft, command);
 }
@@ -330,8 +330,11 @@ run_find(struct command *command)
 {
     struct command_args args;
     struct archive_scope scope;
-    if (!command_read_args(
-            command, COMMAND_FROM | COMMAND_TO | COMMAND_KEY | COMMAND_COUNT, &args) ||
+    uint64_t after = 0;
+    if (!command_read_args(command,
+                           COMMAND_FROM | COMMAND_TO | COMMAND_KEY | COMMAND_AFTER |
+                               COMMAND_COUNT,
+                           &args) ||
         !read_scope(command, &args, &scope))
         return;
     if (args.word == NULL || args.count > FIND_COUNT_MOST) {
@@ -339,8 +342,13 @@ run_find(struct command *command)
                      "a topic is wanted, and a --count of %d at most", FIND_COUNT_MOST);
         return;
     }
+    if (args.after != NULL && !command_read_number(args.after, &after)) {
+        command_fail(command, EXIT_USAGE, "--after takes a sequence number, from 1");
+        return;
+    }
     struct search *s = mem_calloc(1, sizeof *s);
     s->scope = scope;
+    s->after = after;
     s->most = args.count != 0 ? args.count : FIND_COUNT;
     s->has_key = args.key != NULL;
     if (s->has_key)
@@ -354,7 +362,8 @@ run_find(struct command *command)
 const struct command_info COMMANDS_SCAN[] = {
     {"archive", "verify", COMMAND_HERE, 0, 5, run_verify,
      "archive verify [TOPIC] [--from TIME] [--to TIME]"},
-    {"archive", "find", COMMAND_HERE, 1, 9, run_find,
-     "archive find TOPIC [--from TIME] [--to TIME] [--key KEY] [--count N]"},
+    {"archive", "find", COMMAND_HERE, 1, 11, run_find,
+     "archive find TOPIC [--from TIME] [--to TIME] [--key KEY] [--after NUMBER] "
+     "[--count N]"},
     {.noun = NULL},
 };

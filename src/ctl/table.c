@@ -151,7 +151,7 @@ static const struct ctl_command COMMANDS[] = {
      .options = OPT(FROM) | OPT(TO), .help = "check this node's files, print hashes",
      .to_help = "the time before which it ends (now)"},
     {.noun = "archive", .verb = "find", .arguments = "TOPIC", .min_args = 1, .max_args = 1, .ways = ON_SOCKET, .right = RIGHT_NODE,
-     .options = OPT(FROM) | OPT(TO) | OPT(KEY) | OPT(COUNT), .help = "list messages by time and key",
+     .options = OPT(FROM) | OPT(TO) | OPT(KEY) | OPT(AFTER) | OPT(COUNT), .help = "list messages by time and key",
      .to_help = "the time before which it ends (now)", .count_help = "so many at most, up to 5000 (100)"},
     {.noun = "archive", .verb = "drop", .arguments = "FILE", .min_args = 1, .max_args = 1, .ways = ON_SOCKET, .right = RIGHT_NODE,
      .options = OPT(DRY_RUN) | OPT(YES), .help = "give up a segment and all before it",

@@ -88,9 +88,16 @@ test("P8 messages are found by time and key, without reading the archive through
   assert.deepEqual(late.messages.map((m) => m.sequence_number), [81, 88]);
   assert.ok(late.read_bytes < all.read_bytes / 2);
   assert.equal((await t.json("archive find news --to", time)).messages.length, 80);
-  assert.ok((await t.ctl("archive find news --count 80")).out.endsWith(`80 messages; there are more: --from ${time}\n`));
-  const twin = all.messages.find((m, i) => m.accepted_ms === all.messages[i + 1]?.accepted_ms);
-  if (twin) assert.match((await t.ctl("archive find news --count 1 --from", new Date(twin.accepted_ms).toISOString())).out, /larger --count/);
+  assert.ok((await t.ctl("archive find news --count 80")).out.endsWith(`80 messages; there are more: --from ${time} --after 80\n`));
+  const paged = [];
+  for (let next = []; next; ) {
+    const page = await t.json("archive find news --count 7", ...next);
+    paged.push(...page.messages.map((m) => m.id));
+    assert.ok(paged.length <= ids.length, "a message is on two pages");
+    next = page.next_ms && ["--from", new Date(page.next_ms).toISOString(), "--after", String(page.next_after)];
+  }
+  assert.deepEqual(paged, ids);
+  await t.refused(2, /takes a sequence number/, "archive find news --after x");
   await t.refused(4, /no topic 'demo'/, "archive find demo");
   await t.refused(2, /is no time/, "archive find news --from yesterday");
   await t.refused(2, /later than --from/, "archive verify --from now --to 2020-01-01");

@@ -51,7 +51,7 @@
     X(OUT, FILE, out, "out", "FILE", 0, 0, OWN, "where to write") \
     X(DAYS, NUMBER, days, "days", "N", 1, 36500, OWN, "for how long it holds") \
     X(DNS, TEXT, dns, "dns", "NAME,...", 0, 0, OWN, "host names and addresses") \
-    X(AFTER, TEXT, after, "after", "ID", 0, 0, OWN, "those after this one") \
+    X(AFTER, TEXT, after, "after", "ID", 0, 0, NODE, "those after this one") \
     X(BEFORE, TEXT, before, "before", "ID", 0, 0, OWN, "those ahead of this message") \
     X(FOLLOW, FLAG, is_follow, "follow", NULL, 0, 0, OWN, "wait for new ones") \
     X(AVERAGE, FLAG, is_average, "average", NULL, 0, 0, OWN, "one line of averages") \
