@@ -39,12 +39,25 @@ links_message(struct sim *s, uint64_t number)
     return &s->linked[number - 1];
 }
 
+/* Wrong clocks can make an outage of all seem longer than a dedupid is kept. */
+static bool
+are_a_window_apart(const struct uuid *a, const struct uuid *b)
+{
+    uint64_t window_ms = 1000 * setting_info(SETTING_DEDUP_WINDOW_SECS)->standard;
+    return uuid7_ms(a) >= uuid7_ms(b) + window_ms ||
+           uuid7_ms(b) >= uuid7_ms(a) + window_ms;
+}
+
 static struct linked *
 bind_id(struct sim *s, uint64_t number, const struct uuid *id)
 {
     struct linked *m = links_message(s, number);
-    if (!uuid_is_zero(&m->id) && uuid_compare(&m->id, id) != 0)
-        sim_violation(s, "sent-once: l%llu has two ids", (unsigned long long)number);
+    if (!uuid_is_zero(&m->id) && uuid_compare(&m->id, id) != 0) {
+        if (!are_a_window_apart(&m->id, id))
+            sim_violation(s, "sent-once: l%llu has two ids",
+                          (unsigned long long)number);
+        m->has_twin = true;
+    }
     m->id = *id;
     return m;
 }
@@ -62,10 +75,10 @@ told_delivery(struct sim *s, const struct sim_conn *conn, const struct delivery 
                    (m->has_passed && !stay_may_be_undone(s) && holder != NULL &&
                     holder->heard_reign == conn->reign);
     if (holder != NULL && holder->is_server_open && holder->learned_us == 0 &&
-        holder->reign == conn->reign && is_kept)
+        holder->reign == conn->reign && is_kept && !m->has_twin)
         sim_violation(s, "one-link: l%llu is held by client %u", number,
                       holder->client);
-    if (m->is_gone)
+    if (m->is_gone && !m->has_twin)
         sim_violation(s, "gone: l%llu was finished and is given again", number);
     m->is_gone = l->is_taking;
     m->holder = conn->number;
@@ -128,7 +141,8 @@ links_seen(struct sim *s, const struct delivery *d)
     unsigned long long number = get_u64(d->body->data);
     struct linked *m = links_message(s, number);
     if (d->deliveries > LINKS_DELIVERIES ||
-        (s->options.mode == MODE_KILLS && (m->counts_seen >> d->deliveries & 1) != 0))
+        (s->options.mode == MODE_KILLS && !m->has_twin &&
+         (m->counts_seen >> d->deliveries & 1) != 0))
         sim_violation(s, "counted: l%llu is seen with the count %u", number,
                       d->deliveries);
     m->counts_seen |= 1u << d->deliveries;
@@ -144,7 +158,7 @@ links_finish(struct sim *s, const struct state *state)
         bool is_there = q != NULL && queue_message(q, &m->id) != NULL;
         if (m->is_confirmed && !m->may_be_gone && !is_there && !links_may_take(s))
             sim_violation(s, "no-loss: l%llu is gone", number);
-        if (m->is_gone && is_there)
+        if (m->is_gone && is_there && !m->has_twin)
             sim_violation(s, "gone: l%llu was finished and is there", number);
     }
 }

@@ -34,6 +34,7 @@ struct linked {
     bool is_confirmed;
     bool may_be_gone; /* somebody tried to finish it, or it has a time to live */
     bool is_gone;
+    bool has_twin; /* stored again, as it may be: what is told of it may be either's */
 };
 
 /* client_links.c */
