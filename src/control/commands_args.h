@@ -30,7 +30,7 @@ enum command_option {
     COMMAND_NO_WORD = 1 << 19,      /* no option: there are options alone */
     COMMAND_STATE = 1 << 20,        /* --state STATE */
     COMMAND_MATCH = 1 << 21,        /* --match TEXT */
-    COMMAND_AFTER = 1 << 22,        /* --after ID */
+    COMMAND_AFTER = 1 << 22,        /* --after ID or NUMBER */
 };
 
 /* What has a name among the queues. */
