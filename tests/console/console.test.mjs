@@ -144,7 +144,8 @@ describe("the console", () => {
     await tab.sees("Retried");
 
     await page.keyboard.type("/invo");
-    await page.getByRole("option").waitFor();
+    // Each letter asks anew, and what was found for the first ones may be shown meanwhile.
+    await page.getByRole("option", { name: "invoices", selected: true }).waitFor();
     await tab.examineIfFull("search");
     await page.keyboard.press("Enter");
     await tab.reachAndEnter(tab.button("Retry 2"));
