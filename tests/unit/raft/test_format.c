@@ -114,7 +114,9 @@ START_TEST(meta_and_boot_come_back_and_are_checked)
     memcpy(m.cluster_id, "0123456789abcdef", 16);
     disk_meta_put(out, &m);
     ck_assert_int_eq(disk_meta_get(out, &m2), ST_OK);
-    ck_assert(memcmp(&m, &m2, sizeof m) == 0);
+    ck_assert(m2.sequence == 5 && m2.node_id == 2 && m2.term == 9 && m2.vote == 3);
+    ck_assert_mem_eq(m2.cluster_id, m.cluster_id, sizeof m.cluster_id);
+    ck_assert_int_eq(m2.rejoin, m.rejoin);
     for (size_t i = 0; i < META_BYTES; i++) {
         out[i] ^= 1;
         ck_assert_int_ne(disk_meta_get(out, &m2), ST_OK);
