@@ -27,9 +27,10 @@ before(async () => {
   cluster = await Cluster.up();
   const { nodes, access_key: key, ca } = cluster.info;
   const leader = await cluster.waitLeader();
-  const follower = nodes.find((n) => n.id !== leader);
+  const followers = nodes.filter((n) => n.id !== leader);
+  const [follower] = followers;
   env = { ...process.env, KUBEMQ_AMQP_URL: follower.amqp, URL: follower.amqps, KEY: key.id, SECRET: key.secret, SSL_CERT_FILE: ca,
-    URLS: nodes.map((n) => n.amqps).join(), LEADER_PID: nodes[leader - 1].pid };
+    URLS: [nodes[leader - 1], ...followers].map((n) => n.amqps).join(), LEADER_PID: nodes[leader - 1].pid };
   if (language !== "java") return;
   run(["keytool", "-importcert", "-noprompt", "-file", ca, "-keystore", `${cluster.dir}/trust.p12`, "-storepass", "public"]);
   env.JAVA_TOOL_OPTIONS = `-Djavax.net.ssl.trustStore=${cluster.dir}/trust.p12 -Djavax.net.ssl.trustStorePassword=public`;

@@ -92,15 +92,22 @@ class Features {
         drain(jms, queue);
     }
 
+    // jms is at the leader, the first of URLS, and comes back through another node. A follower's client stays.
     static void failover(JMSContext jms, Queue queue) throws Exception {
-        var consumer = jms.createConsumer(queue);
-        jms.createProducer().send(queue, "held");
-        expect(false, consumer.receive(WAIT_MS).getJMSRedelivered());
-        ProcessHandle.of(Long.parseLong(getenv("LEADER_PID"))).orElseThrow().destroyForcibly();
-        var again = consumer.receive(WAIT_MS);
-        expect(List.of("held", true), List.of(again.getBody(String.class), again.getJMSRedelivered()));
-        jms.createProducer().send(queue, "after");
-        expect("after", consumer.receiveBody(String.class, WAIT_MS));
+        try (var staying = new JmsConnectionFactory(getenv("KEY"), getenv("SECRET"), getenv("URL")).createContext(JMSContext.CLIENT_ACKNOWLEDGE)) {
+            var other = staying.createQueue("queues/staying");
+            var consumer = jms.createConsumer(queue);
+            var stayer = staying.createConsumer(other);
+            jms.createProducer().send(queue, "held").send(other, "kept");
+            expect(false, consumer.receive(WAIT_MS).getJMSRedelivered());
+            expect("kept", stayer.receiveBody(String.class, WAIT_MS));
+            ProcessHandle.of(Long.parseLong(getenv("LEADER_PID"))).orElseThrow().destroyForcibly();
+            var again = consumer.receive(WAIT_MS);
+            expect(List.of("held", true), List.of(again.getBody(String.class), again.getJMSRedelivered()));
+            jms.createProducer().send(queue, "after").send(other, "after");
+            expect("after", consumer.receiveBody(String.class, WAIT_MS));
+            expect("after", stayer.receiveBody(String.class, WAIT_MS));
+        }
     }
 
     public static void main(String[] args) throws Exception {
