@@ -132,7 +132,8 @@ take_back(struct broker *b, struct part *part, const struct attach *a)
     if (has_missed || (has_session(s) && seat == NULL))
         return false;
     struct client *c = client_new(b, part, &a->parcel, s);
-    if (!is_still_good(b, c, a)) {
+    bool is_listening = c->role == ROLE_ADMIN && s->is_listening;
+    if (!is_still_good(b, c, a) || (is_listening && !events_may_listen(b, c))) {
         client_free(b, c);
         return false;
     }
@@ -141,7 +142,7 @@ take_back(struct broker *b, struct part *part, const struct attach *a)
         attach_session(b, c, seat, a);
     if (c->role == ROLE_ADMIN && s->push_secs > 0)
         admin_subscribe(b, c, s->push_secs);
-    if (c->role == ROLE_ADMIN && s->is_listening)
+    if (is_listening)
         events_listen_again(b, c, s->last_event);
     return true;
 }

@@ -1,5 +1,5 @@
 /* Purging: all that is in the queue when it is asked goes, but dead letters; in steps, so
- * that a million messages stop nobody. */
+ * that a million messages stop nobody. The next leader makes one that was not finished anew. */
 #include "broker/call.h"
 
 #include "base/mem.h"
@@ -47,8 +47,8 @@ end(struct part *part)
 }
 
 /* Dedupids go first: so what is sent again meanwhile is new, and stays. */
-void
-purge_step(struct broker *b, struct part *part)
+static void
+sweep(struct broker *b, struct part *part)
 {
     struct purge *purge = part->purge;
     if (!expiry_forget(b, part, &purge->last)) {
@@ -74,6 +74,14 @@ purge_step(struct broker *b, struct part *part)
         timer_set(b, &part->timers[TIMER_PURGE], b->clock.time_ms);
     else
         call_answer(b, end(part), result.batch);
+}
+
+void
+purge_step(struct broker *b, struct part *part)
+{
+    struct deciding outer = receipts_begin(b, &part->purge->call->parcel, true);
+    sweep(b, part);
+    receipts_end(b, outer);
 }
 
 void
@@ -103,5 +111,5 @@ call_purge(struct broker *b, struct part *part, struct call *call)
     part->purge = mem_calloc(1, sizeof *part->purge);
     part->purge->call = call;
     part->purge->last = newest_id(part->queue);
-    purge_step(b, part);
+    sweep(b, part);
 }

@@ -153,8 +153,8 @@ viewer_of(const struct broker *b, const struct client *c, struct access_key *roo
     return (struct viewer){.key = room};
 }
 
-static bool
-may_listen(const struct broker *b, const struct client *c)
+bool
+events_may_listen(const struct broker *b, const struct client *c)
 {
     uint32_t all = 0;
     uint32_t here = 0;
@@ -177,7 +177,7 @@ events_answer(struct broker *b, struct client *c, struct request *r)
         return FAILURE_LEVEL;
     if (fields->has_subscribe && list_is_linked(&c->in_listeners))
         list_remove(&c->in_listeners);
-    if (wants_pushes && !may_listen(b, c))
+    if (wants_pushes && !events_may_listen(b, c))
         return FAILURE_LISTENERS;
     r->reply.shape = REPLY_MEMBERS;
     json_write_begin(&w, &r->admin->members);

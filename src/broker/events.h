@@ -51,6 +51,8 @@ const struct event_totals *broker_event_totals(const struct broker *b);
 
 /* ADMIN_AUDIT and ADMIN_NOTICES: fills in the reply, or gives a failure. */
 unsigned events_answer(struct broker *b, struct client *c, struct request *r) MUST_USE;
+/* There is room for one more listener. */
+bool events_may_listen(const struct broker *b, const struct client *c);
 /* It listened under the leader before, and has those up to that one. */
 void events_listen_again(struct broker *b, struct client *c, uint64_t last_event);
 /* A new event of the open batch. */

@@ -146,7 +146,6 @@ session_attach(struct broker *b, struct client *c, struct seat *seat)
     batch_add_session(b, seat->part, RECORD_SESSION_ATTACH, &fields);
     seat->assign_tag = batch_open_number(b);
     seat->has_no_time = seat->is_awaited = false;
-    seat->is_resumed_here = true; /* its client has the id */
     seat->client = c;
     c->seat = seat;
 }

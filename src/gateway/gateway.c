@@ -174,7 +174,9 @@ watch_service(struct gateway *g, struct gateway_view view, uint64_t now_ms)
     bool is_behind = is_stale(g, now_ms);
     g->status.takes_clients = view.is_leading || (is_answered && is_current &&
                                                   g->left_bytes < LIMIT_LEFT_BYTES);
-    if (view.is_leading || (is_answered && !is_behind)) {
+    /* After a silence, nobody knows for how long a change has been lacking. */
+    bool has_keys = g->has_given_up ? g->state->applied >= g->awaited : !is_behind;
+    if (view.is_leading || (is_answered && has_keys)) {
         g->served_ms = now_ms;
         g->has_given_up = false;
     } else if (!g->has_given_up && (is_behind || g->state->level < HF_LEVEL_STAY ||

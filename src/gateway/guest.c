@@ -152,7 +152,9 @@ gateway_handle(struct gateway *g, struct parcel *parcel)
     struct guest *guest = guest_find(g, parcel->conn);
     bool is_first =
         guest == NULL && (parcel->kind == PARCEL_LOGIN || parcel->kind == PARCEL_CALL);
-    if (is_first && g->has_given_up)
+    /* The number of an AMQP link has come round before its end was heard of. */
+    bool is_reused = guest != NULL && guest->is_closed && parcel->kind == PARCEL_LOGIN;
+    if ((is_first && g->has_given_up) || is_reused)
         close_connection(g, parcel->conn);
     else if (is_first)
         guest = guest_new(g, parcel->conn);
@@ -450,8 +452,10 @@ guest_take_item(struct gateway *g,
     else
         g->queue = NULL;
     enum status st = item_get_answer(&g->reader, item, asked);
-    if (st == ST_INVALID || (st == ST_AGAIN && !is_final))
+    if (st == ST_INVALID || (st == ST_AGAIN && !is_final)) {
+        parcel_clear_answer(asked); /* the next leader may be sent a copy of it */
         return st;
+    }
     answer(g, guest, asked, asked);
     return ST_OK;
 }

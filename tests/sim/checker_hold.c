@@ -232,8 +232,8 @@ checker_not_resumed(struct checker *k,
     (void)k;
     s->counts.resumes_refused++;
     if (s->options.mode != MODE_KILLS || !chain->has_received || chain->doubts >= 2 ||
-        (chain->doubts == 1 && (s->is_newest || chain->doubt_reign == conn->reign)) ||
-        is_open || has_expired(s, old))
+        (chain->doubts == 1 && chain->doubt_reign == conn->reign) || is_open ||
+        has_expired(s, old))
         return;
     sim_violation(s,
                   "resume-works: session %llu of client %u: the node knew its end at "

@@ -228,6 +228,13 @@ rig_ask(int node, void *parcel)
     replica_handle(rig_replica(node), parcel);
 }
 
+void
+rig_close(int node, uint64_t conn)
+{
+    struct signal closed = {.parcel = {.conn = conn, .kind = PARCEL_CLOSED}};
+    rig_ask(node, mem_copy(&closed, sizeof closed));
+}
+
 struct request *
 rig_request(enum parcel_kind kind, uint64_t conn)
 {
@@ -297,8 +304,8 @@ rig_receive(uint64_t conn)
     return call;
 }
 
-static void
-expect_ok(int node, struct request *r)
+void
+rig_expect_ok(int node, struct request *r)
 {
     char ok[32];
     (void)snprintf(ok, sizeof ok, "%u:ok", (unsigned)r->parcel.conn);
@@ -309,11 +316,11 @@ expect_ok(int node, struct request *r)
 void
 rig_log_in(int node, uint64_t conn, enum login_role role)
 {
-    expect_ok(node, rig_login(conn, role));
+    rig_expect_ok(node, rig_login(conn, role));
 }
 
 void
 rig_publish(int node, uint64_t conn, const char *body)
 {
-    expect_ok(node, rig_message(conn, body));
+    rig_expect_ok(node, rig_message(conn, body));
 }

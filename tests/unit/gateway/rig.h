@@ -37,6 +37,7 @@ uint64_t rig_create(const char *name);
 
 /* These hand a parcel in, and no time passes. */
 void rig_ask(int node, void *parcel);
+void rig_close(int node, uint64_t conn);
 struct request *rig_request(enum parcel_kind kind, uint64_t conn);
 struct request *rig_login(uint64_t conn, enum login_role role);
 struct request *rig_link(uint64_t conn, bool is_taking);
@@ -56,6 +57,7 @@ const char *rig_told(int node);
     } while (0)
 
 /* These wait for the success. */
+void rig_expect_ok(int node, struct request *r);
 void rig_log_in(int node, uint64_t conn, enum login_role role);
 void rig_publish(int node, uint64_t conn, const char *body);
 

@@ -146,6 +146,37 @@ START_TEST(a_node_that_lacks_a_change_for_long_serves_nobody)
 }
 END_TEST
 
+/* A connection between two calls is no guest, and has outlived the silence. */
+START_TEST(a_node_that_was_cut_off_serves_nobody_before_it_has_the_changes)
+{
+    rig->loses[OLD][HOME] = rig->loses[HOME][OLD] = LOSES_ALL;
+    (void)rig_create("other");
+    rig_run(2 * LIMIT_STAY_MS);
+    rig->loses[OLD][HOME] = LOSES_LOG;
+    rig->loses[HOME][OLD] = LOSES_NOTHING;
+    rig_run(500);
+    /* Its log hears of the leader, and is slow to store what it lacks. */
+    struct gateway *g = rig_replica(HOME)->gateway;
+    ck_assert(g->serial != 0 && g->state->applied < g->awaited);
+    gateway_turn(g, (struct gateway_view){.leader = OLD}, rig->three.now_ms);
+    rig_ask(HOME, rig_receive(1));
+    expect_told(HOME, "1:close");
+    rig->loses[OLD][HOME] = LOSES_NOTHING;
+    rig_run(2000);
+    rig_log_in(HOME, 2, ROLE_PUBLISHER);
+}
+END_TEST
+
+/* An AMQP connection has gone through all numbers for links. */
+START_TEST(a_login_under_a_number_that_is_still_closing_is_not_left_waiting)
+{
+    rig_log_in(HOME, 1, ROLE_PUBLISHER);
+    rig_close(HOME, 1);
+    rig_ask(HOME, rig_login(1, ROLE_PUBLISHER));
+    expect_told(HOME, "1:close");
+}
+END_TEST
+
 START_TEST(new_clients_wait_while_those_that_are_gone_have_left_much)
 {
     struct blob *body = blob_new(LIMIT_LEFT_BYTES / 16);
@@ -153,12 +184,11 @@ START_TEST(new_clients_wait_while_those_that_are_gone_have_left_much)
     rig->loses[HOME][OLD] = LOSES_CHANNEL;
     for (uint64_t conn = 1; conn <= 16; conn++) {
         struct request *r = rig_login(conn, ROLE_PUBLISHER);
-        struct signal closed = {.parcel = {.conn = conn, .kind = PARCEL_CLOSED}};
         ck_assert_int_eq(replica_welcome(rig_replica(HOME)), REPLICA_SERVES);
         r->login->publish =
             (struct publish_fields){blob_get(body), .fields = message_fields_default()};
         rig_ask(HOME, r);
-        rig_ask(HOME, mem_copy(&closed, sizeof closed));
+        rig_close(HOME, conn);
         rig_run(1);
     }
     blob_put(body);
@@ -298,6 +328,8 @@ hub_suite(void)
     tcase_add_test(t, nobody_hears_of_a_queue_before_all_nodes_have_it);
     tcase_add_test(t, a_node_that_lags_is_waited_for_once_and_takes_no_new_clients);
     tcase_add_test(t, a_node_that_lacks_a_change_for_long_serves_nobody);
+    tcase_add_test(t, a_node_that_was_cut_off_serves_nobody_before_it_has_the_changes);
+    tcase_add_test(t, a_login_under_a_number_that_is_still_closing_is_not_left_waiting);
     tcase_add_test(t, new_clients_wait_while_those_that_are_gone_have_left_much);
     tcase_add_test(t, a_delivery_takes_its_body_from_the_nodes_own_log);
     tcase_add_test(t, a_delivery_does_not_wait_long_for_a_log_that_is_late);

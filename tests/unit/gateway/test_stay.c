@@ -1,6 +1,6 @@
 /* Clients through a change of leaders. Each test runs twice: their own node is elected, or the
  * other one. Client 9, on the other node, publishes. */
-#include "base/mem.h"
+#include "broker/events.h"
 #include "suites.h"
 #include "tests/unit/gateway/rig.h"
 
@@ -123,13 +123,40 @@ START_TEST(an_idle_subscriber_stays_and_one_that_left_meanwhile_does_not)
     rig_log_in(HOME, 1, ROLE_SUBSCRIBER);
     rig_log_in(HOME, 2, ROLE_SUBSCRIBER);
     rig->loses[HOME][OLD] = LOSES_CHANNEL;
-    struct signal closed = {.parcel = {.conn = 1, .kind = PARCEL_CLOSED}};
-    rig_ask(HOME, mem_copy(&closed, sizeof closed));
+    rig_close(HOME, 1);
     rig_fail_over(NEXT);
     rig_publish(OTHER, 9, "a");
     expect_told(HOME, "2:got(a)");
     ck_assert_uint_eq(rig_status(HOME)->clients, 1);
     ck_assert_uint_eq(rig_queue(NEXT)->line.count, 1);
+}
+END_TEST
+
+static struct request *
+resume(uint64_t conn, struct uuid session)
+{
+    struct request *r = rig_login(conn, ROLE_SUBSCRIBER);
+    r->login->has_session = r->login->has_session_id = true;
+    r->login->session = session;
+    return r;
+}
+
+/* Its node reads the new id in the log when the client has given up waiting for it. */
+START_TEST(the_id_before_is_good_when_the_reply_to_a_resume_came_too_late)
+{
+    rig_log_in(HOME, 1, ROLE_SUBSCRIBER);
+    struct uuid before = rig->replied;
+    rig_publish(OTHER, 9, "a");
+    rig_close(HOME, 1);
+    (void)rig_told(HOME);
+    lose_answers();
+    rig_ask(HOME, resume(2, before));
+    rig_run(20);
+    rig->loses[HOME][OLD] = LOSES_CHANNEL;
+    rig_close(HOME, 2);
+    rig_fail_over(NEXT);
+    rig_ask(OTHER, resume(3, before));
+    expect_told(OTHER, "3:ok 3:got(a)");
 }
 END_TEST
 
@@ -224,6 +251,38 @@ START_TEST(a_poll_waits_no_longer_for_being_asked_again)
 }
 END_TEST
 
+/* Its answer names a message that the node's log lacks, and is read again later. */
+START_TEST(a_call_whose_answer_waited_for_a_body_is_asked_again_as_it_was)
+{
+    rig_publish(OTHER, 9, "a");
+    rig->loses[OLD][HOME] = LOSES_LOG;
+    rig_publish(OTHER, 9, "b");
+    rig_ask(HOME, call_new(CALL_PEEK, 1, slice_from_text("demo"), 2));
+    rig_run(2);
+    rig->loses[HOME][OLD] = LOSES_ALL;
+    expect_told(HOME, "");
+    rig_fail_over(OTHER);
+    expect_told(HOME, "1:got(a)");
+}
+END_TEST
+
+START_TEST(a_purge_of_several_steps_is_not_made_again)
+{
+    for (int i = 0; i <= LIMIT_SWEEP_MESSAGES; i++)
+        rig_ask(OTHER, rig_message(9, "old"));
+    rig_run(500);
+    (void)rig_told(OTHER);
+    lose_answers();
+    rig_ask(HOME, call_new(CALL_PURGE, 1, slice_from_text("demo"), 0));
+    rig_run(100);
+    rig_publish(OTHER, 9, "new");
+    ck_assert_uint_eq(rig_queue(OLD)->counts.messages, 1);
+    rig_fail_over(NEXT);
+    expect_told(HOME, "1:ok");
+    ck_assert_uint_eq(rig_queue(NEXT)->counts.messages, 1);
+}
+END_TEST
+
 START_TEST(who_has_the_old_password_is_not_attached)
 {
     const struct record_login_set set = {.role = ROLE_SUBSCRIBER, .login.salt = {7}};
@@ -240,14 +299,33 @@ START_TEST(who_has_the_old_password_is_not_attached)
 }
 END_TEST
 
-START_TEST(a_listener_gets_the_notice_that_it_has_missed)
+static void
+listen_at(int node, uint64_t conn)
 {
-    struct request *r = rig_admin(1, ADMIN_NOTICES);
+    struct request *r = rig_admin(conn, ADMIN_NOTICES);
     r->admin->has_subscribe = r->admin->flag = true;
     r->admin->events = (struct event_query){EVENTS_NOTICES, 10, .after = UINT64_MAX};
-    rig_log_in(HOME, 1, ROLE_ADMIN);
-    rig_ask(HOME, r);
-    expect_told(HOME, "1:ok");
+    rig_log_in(node, conn, ROLE_ADMIN);
+    rig_expect_ok(node, r);
+}
+
+START_TEST(a_listener_whose_place_was_taken_meanwhile_is_closed)
+{
+    listen_at(HOME, 1);
+    rig->loses[HOME][OTHER] = LOSES_CHANNEL;
+    rig_fail_over(OTHER);
+    rig_run(2000); /* it does not wait for HOME any longer */
+    for (uint64_t conn = 10; conn < 10 + EVENTS_QUEUE_LISTENERS; conn++)
+        listen_at(OTHER, conn);
+    rig->loses[HOME][OTHER] = LOSES_NOTHING;
+    rig_run(500);
+    expect_told(HOME, "1:close");
+}
+END_TEST
+
+START_TEST(a_listener_gets_the_notice_that_it_has_missed)
+{
+    listen_at(HOME, 1);
     rig_log_in(OTHER, 8, ROLE_SUBSCRIBER);
     rig_ask(OTHER, rig_message(9, "a"));
     rig_run(20);
@@ -337,12 +415,14 @@ stay_suite(void)
         a_subscriber_gets_what_it_has_missed_and_nothing_twice,
         a_subscriber_whose_login_is_only_in_the_log_has_its_session,
         an_idle_subscriber_stays_and_one_that_left_meanwhile_does_not,
+        the_id_before_is_good_when_the_reply_to_a_resume_came_too_late,
         a_link_goes_on_with_the_credit_that_it_has_left,
         a_drain_whose_end_was_lost_ends_under_the_next_leader,
         a_taking_link_gets_from_the_log_what_its_queue_has_lost,
         a_taking_link_that_was_told_nothing_yet_gets_all_in_order,
         a_poll_gets_the_lease_that_the_log_has_or_waits_on,
         a_poll_waits_no_longer_for_being_asked_again,
+        a_purge_of_several_steps_is_not_made_again,
         who_has_the_old_password_is_not_attached,
         a_listener_gets_the_notice_that_it_has_missed,
         a_client_whose_command_may_have_run_is_closed,
@@ -355,6 +435,9 @@ stay_suite(void)
     tcase_add_checked_fixture(t, set_up, rig_end);
     for (size_t i = 0; i < sizeof tests / sizeof(const TTest *); i++)
         tcase_add_loop_test(t, tests[i], HOME, OTHER + 1);
+    /* In these the clients' node cannot be elected, or must not. */
+    tcase_add_test(t, a_call_whose_answer_waited_for_a_body_is_asked_again_as_it_was);
+    tcase_add_test(t, a_listener_whose_place_was_taken_meanwhile_is_closed);
     suite_add_tcase(s, t);
     return s;
 }
