@@ -309,7 +309,8 @@ run_race(struct race *r, uint64_t deadline_ms)
            !is_cancelled(r->options)) {
         wait_for_some(r, now, wake_ms < deadline_ms ? wake_ms : deadline_ms);
         now = now_monotonic_ms();
-        if (r->winner == NULL)
+        /* A try that begins too late would hide why the one before has failed. */
+        if (r->winner == NULL && now < deadline_ms)
             wake_ms = look_at_all(r, now);
     }
     if (r->winner != NULL)

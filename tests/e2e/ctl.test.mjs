@@ -7,7 +7,7 @@ import net from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster, program as programOf, root, until } from "./lib.mjs";
+import { Cluster, program as programOf, root, sleep, until } from "./lib.mjs";
 
 const program = programOf("ctl", "holdfastctl");
 const hasProgram = (name, ...args) => spawnSync(name, args).error === undefined;
@@ -39,6 +39,17 @@ async function ctlAsync(args) {
 }
 const wss = () => ["--url", cluster.info.url, "--ca", cluster.info.ca, "--login-file", logins];
 const node = () => ["--socket", socket];
+
+/** A sub that waits a second for a message that does not come. Again, if that second passes before it is logged in. */
+async function subInVain(...args) {
+  const r = await until(() => {
+    const run = ctl(["sub", ...args, "--timeout", "1", ...wss()]);
+    assert.match(run.stderr + run.stdout, /no message in time/);
+    return run;
+  });
+  assert.equal(r.status, EXIT.timeout);
+  return r;
+}
 
 /** Standard output as its one document; a failure says what and how. */
 function document(r, what) {
@@ -295,7 +306,7 @@ test("a message that standard output does not take is not acknowledged", () => {
   assert.equal(ctl(["sub", "--count", "1", ...wss()]).stdout, "kept\n");
 });
 
-test("commands that go on print a document a line", () => {
+test("commands that go on print a document a line", async () => {
   const lines = (r) => r.stdout.trimEnd().split("\n").map((line) => JSON.parse(line));
   const pub = ctl(["pub", "-", "--json", ...wss()], { input: "a\nb\n" });
   assert.equal(pub.status, 0, pub.stderr);
@@ -308,9 +319,7 @@ test("commands that go on print a document a line", () => {
   assert.equal(bodies(ctl(["sub", "--count", "3", "--json", ...wss()])), "123", "no more than asked for, though more come");
   // The last acknowledgement makes room for one, which goes back; no other is disturbed.
   assert.match(bodies(ctl(["sub", "--count", "5", "--json", ...wss()])), /^(45678|56784)$/);
-  const none = ctl(["sub", "--count", "1", "--timeout", "1", "--json", ...wss()]);
-  assert.equal(none.status, EXIT.timeout);
-  document(none, "sub");
+  document(await subInVain("--count", "1", "--json"), "sub");
   assert.equal(ctl(["sub", "--no-ack", "--count", "300", ...wss()]).status, EXIT.usage);
   const top = ctl(["top", "--count", "2", "--json", ...node()]);
   assert.equal(top.status, 0, top.stderr);
@@ -471,12 +480,29 @@ test("a body that the queue does not take is said to be too long", () => {
   assert.match(document(add, "msg add").error, /too long/);
 });
 
+test("a try for which no time is left does not hide why the others failed", async (t) => {
+  let tries = 0;
+  const mute = net.createServer((c) => c.once("data", async () => {
+    c.destroy();
+    if (++tries !== 3) return;
+    await sleep(100); // of the 400 ms until the next try
+    child.kill("SIGSTOP");
+    await sleep(2000);
+    child.kill("SIGCONT");
+  }));
+  await new Promise((done) => mute.listen(0, "127.0.0.1", done));
+  t.after(() => mute.close());
+  const url = `wss://127.0.0.1:${mute.address().port}/`;
+  const child = spawn(program, ["stats", "live", "--timeout", "2", "--url", url, "--login-file", logins], { env: environment(), stdio: "ignore" });
+  assert.equal(await new Promise((done) => child.on("close", done)), EXIT.noLeader);
+});
+
 const sessions = () => JSON.parse(ctl(["session", "list", "--json", ...node()]).stdout).sessions;
 
 test("sub leaves no session behind, however it ends", async () => {
   ctl(["msg", "purge", "--all", "--yes", ...node()]);
   ctl(["pub", "-", ...wss()], { input: "1\n2\n3\n" });
-  assert.equal(ctl(["sub", "--count", "9", "--timeout", "1", ...wss()]).status, EXIT.timeout);
+  await subInVain("--count", "9");
   assert.deepEqual(sessions(), []);
   const child = spawn(program, ["sub", "--no-ack", ...wss()], { env: environment(), stdio: ["ignore", "pipe", "inherit"] });
   const ended = new Promise((done) => child.on("close", done));
