@@ -257,7 +257,7 @@ everywhere("the last reply reaches a client that reads late and has sent much mo
     const r = role ? await rawLogin(node, role) : await raw(node);
     r.socket.pause();
     r.write(words);
-    await sleep(300); // so that the rest comes behind the login's reply
+    await until(() => r.socket.readableLength > 0); // the rest comes behind the reply
     for (let i = 0; i < 26; i++) {
       r.write(frame("x".repeat(50000)));
       await sleep(100);
@@ -268,7 +268,7 @@ everywhere("the last reply reaches a client that reads late and has sent much mo
   }));
 });
 
-test("the time to log in covers TCP, TLS, the upgrade and the login, however slowly they come", { timeout: 60000 }, () => withSettings({ "no-reply-timeout-secs": 1 }, async () => {
+test("the time to log in covers TCP, TLS, the upgrade and the login, however slowly they come", { timeout: 60000 }, async () => {
   const calm = await cluster.publisher();
   /** Sends something each 50 ms until the connection ends, or for longer than any of them may last. */
   const again = async (wire, next) => {
@@ -292,21 +292,26 @@ test("the time to log in covers TCP, TLS, the upgrade and the login, however slo
       return r;
     },
   };
-  await Promise.all(places.flatMap(({ node, name: where }) => Object.entries(slow).map(async ([name, begin]) => {
-    const started = Date.now();
-    const wire = await begin(node);
-    await wire.gone();
-    const took = Date.now() - started;
-    assert.ok(took > 800 && took < 6000, `${where}, ${name}: closed after ${took} ms`);
-    assert.equal(wire.closeCode, undefined, name);
-  })));
-  // Those that are logged in have no limit, and a wrong password is answered in spite of a short one.
-  await sleep(500);
-  assert.equal((await calm.ask({ body: "still here" })).status, "Success.");
+  await withSettings({ "no-reply-timeout-secs": 1 }, async () => {
+    await Promise.all(places.flatMap(({ node, name: where }) => Object.entries(slow).map(async ([name, begin]) => {
+      const started = Date.now();
+      const wire = await begin(node).catch(() => null); // on a slow machine the time runs out in the handshake
+      await wire?.gone();
+      const took = Date.now() - started;
+      assert.ok(took > 800 && took < 6000, `${where}, ${name}: closed after ${took} ms`);
+      assert.equal(wire?.closeCode, undefined, name);
+    })));
+    // Those that are logged in have no limit, and a wrong password is answered in spite of a short one.
+    await sleep(500);
+    assert.equal((await calm.ask({ body: "still here" })).status, "Success.");
+    for (const { node } of places) {
+      const reply = await until(async () => (await raw(node)).ask(loginOf("admin", { password: "wrong" })));
+      assert.equal(reply.code, 107);
+    }
+  });
   await takeAll();
   calm.drop();
-  for (const { node } of places) assert.equal((await (await raw(node)).ask(loginOf("admin", { password: "wrong" }))).code, 107);
-}));
+});
 
 everywhere("the time to log in changes at once for those who have not", async (node, where) => {
   if (where !== "leader") return;

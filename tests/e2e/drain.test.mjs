@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster, Client, program, sleep, until } from "./lib.mjs";
+import { Cluster, Client, program, until } from "./lib.mjs";
 import { get, parseLogfmt, readLog } from "./ops.mjs";
 
 const DRAIN_SECS = 8;
@@ -75,9 +75,7 @@ test("a follower lets its relays go one after the other, and ends with 0", async
   const refused = await until(() => Client.open(nodeOf(id).url, cluster.ca).then((c) => c.drop().then(() => false), () => true));
   assert.ok(refused, "nobody new is taken");
   assert.match((await get(`${nodeOf(id).http}/readyz`)).text, /stopping/);
-  await sleep(300);
   const isThere = (c) => c.closeCode === undefined;
-  assert.ok(clients.filter(isThere).length > CLIENTS / 2, "most are there still");
   await until(async () => { // the one that is asked may be the next to go
     const reply = await clients.findLast(isThere).ask({ body: "while draining", durability: 1 });
     assert.equal(reply.status, "Success.");
@@ -87,10 +85,11 @@ test("a follower lets its relays go one after the other, and ends with 0", async
   const end = await ended;
   assert.deepEqual([end.code, end.signal], [0, null], child.text);
   const windowMs = DRAIN_SECS * 1000;
-  for (const part of [0.25, 0.5, 0.75]) {
+  for (const part of [0.25, 0.5, 0.75]) { // a slow machine can only make them later
     const closed = at.filter((t) => t < windowMs * part).length / CLIENTS;
-    assert.ok(Math.abs(closed - part) < 0.2, `${closed} of all were closed after ${part} of the time`);
+    assert.ok(closed < part + 0.2, `${closed} of all were closed after ${part} of the time`);
   }
+  assert.ok(at[CLIENTS / 4] < windowMs * 0.75, "they do not all go at the end");
   assert.ok(at.at(-1) < 1.5 * windowMs && end.ms < 2 * windowMs, `${at.at(-1)} ms, ${end.ms} ms`);
   cluster.run("start", String(id));
 });

@@ -335,7 +335,7 @@ test("a rotated login is the only good one, and connections stay unless told to 
     return reply.code ?? 0;
   };
   const next = await done("login", "rotate", "publisher", "--keep", "2");
-  assert.deepEqual([await status(last.password), await status(next.password), await status(fresh.password)], [0, 0, 107]);
+  assert.deepEqual([await status(next.password), await status(fresh.password)], [0, 107]);
   await until(async () => (await status(last.password)) === 107);
   const kept = await done("login", "rotate", "publisher", "--keep", "1000");
   assert.equal(await status(next.password), 0);

@@ -7,7 +7,7 @@ import { get, scrape, value } from "./ops.mjs";
 import { HttpConnection, smqRequest, sqsRequest } from "./pull.mjs";
 
 let cluster;
-before(async () => { cluster = await Cluster.up({ set: { "election-ms": 1000 } }); }, { timeout: 60000 });
+before(async () => { cluster = await Cluster.up(); }, { timeout: 60000 });
 after(() => cluster?.down());
 
 const ask = (node, door, request) => HttpConnection.once(cluster.info.nodes[node][door], request, { ca: cluster.ca });

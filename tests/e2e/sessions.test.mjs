@@ -565,7 +565,7 @@ describe("sessions", { concurrency: true }, () => {
       const begin = Date.now();
       while (Date.now() - begin < 1.5 * SHORT_MS) {
         await drop(desk, s);
-        await sleep(SHORT_MS / 3); // less than the limit: what is tested is that time passing does not add up
+        await sleep(SHORT_MS / 10); // less than the limit: what is tested is that time passing does not add up
         s = await desk.resume(s.sessionid);
         await s.hasNothing();
       }
