@@ -110,6 +110,8 @@ enum broken {
     BROKEN_UNSENT,
     BROKEN_AWAIT,
     BROKEN_TAKEN,
+    BROKEN_MISSED,
+    BROKEN_PASSED,
 };
 
 void mutant_choose(enum broken what);

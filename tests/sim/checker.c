@@ -202,14 +202,28 @@ checker_by_id(const struct checker *k, const struct uuid *id)
     return node == NULL ? NULL : CONTAINER_OF(node, struct known, in_ids);
 }
 
+static bool
+has_message(struct sim_node *n, const struct uuid *id)
+{
+    const struct queue *q = sim_queue(n);
+    return q != NULL && queue_message(q, id) != NULL;
+}
+
 static struct known *
-twin_of(struct checker *k, struct sim *s, struct known *m, const struct uuid *id)
+twin_of(struct checker *k,
+        struct sim *s,
+        struct sim_node *leader,
+        struct known *m,
+        const struct uuid *id)
 {
     struct known *twin = checker_by_id(k, id);
     uint8_t durability = m->fields.durability;
     if (twin != NULL && twin->body_key == m->key)
         return twin;
-    if (++m->twins >= m->asks || durability == 2 ||
+    /* The answers that a leader keeps for a hand-over end with their client. */
+    bool is_left =
+        has_message(leader, &m->id) && (durability > 0 || !m->has_no_publisher);
+    if (++m->twins >= m->asks || durability == 2 || is_left ||
         (durability == 1 && !stay_may_be_undone(s)))
         sim_violation(s, "published-once: m%llu (d%u) has two ids",
                       (unsigned long long)m->key, durability);
@@ -223,10 +237,14 @@ twin_of(struct checker *k, struct sim *s, struct known *m, const struct uuid *id
 }
 
 struct known *
-checker_bind(struct checker *k, struct sim *s, struct known *m, const struct uuid *id)
+checker_bind(struct checker *k,
+             struct sim *s,
+             struct sim_node *leader,
+             struct known *m,
+             const struct uuid *id)
 {
     if (m->has_id && uuid_compare(&m->id, id) != 0)
-        m = twin_of(k, s, m, id);
+        m = twin_of(k, s, leader, m, id);
     if (m->has_id)
         return m;
     const struct known *other = checker_by_id(k, id);
@@ -258,7 +276,7 @@ checker_publish_told(struct checker *k,
                      const struct sim_conn *conn,
                      const struct uuid *id)
 {
-    m = checker_bind(k, s, m, id);
+    m = checker_bind(k, s, &s->nodes[conn->leader], m, id);
     m->told_us = s->now_us;
     m->reign = conn->reign;
     s->counts.published[m->fields.durability]++;
@@ -305,36 +323,6 @@ checker_try(struct checker *k, const struct op *op)
         m->dlq_tries++;
     if (op->kind == OP_ADMIN && op->command == ADMIN_SETCFG)
         k->config.open++;
-}
-
-void
-checker_asked(struct checker *k, struct sim *s, const struct parcel *parcel)
-{
-    const struct request *r = (const struct request *)(const void *)parcel;
-    const struct sim_conn *conn = sim_conn_find(s, parcel->conn);
-    const struct blob *body = parcel->kind == PARCEL_PUBLISH ? r->publish.body
-                              : parcel->kind == PARCEL_LOGIN ? r->login->publish.body
-                              : parcel->kind == PARCEL_ADMIN ? r->admin->publish.body
-                                                             : NULL;
-    enum client_kind kind = s->clients[conn->client].kind;
-    if (body != NULL && kind == CLIENT_COPY_PUBLISHER)
-        s->reigns[conn->reign].has_copied = true;
-    else if (body != NULL && kind != CLIENT_LINK)
-        checker_by_body(k, s, body)->asks++;
-}
-
-void
-checker_ask_again(struct sim *s, const struct sim_conn *conn, const struct op *op)
-{
-    struct sim_client *c = &s->clients[conn->client];
-    checker_try(s->checker, op);
-    if (op->kind == OP_PUBLISH || (op->kind == OP_ADMIN && op->command == ADMIN_ADDMSG))
-        op->message->is_refused = false;
-    if (!sim_conn_listens(conn))
-        return;
-    client_op(c, op->number)->is_told = false;
-    if (op->kind == OP_LOGIN && !op->is_resume)
-        checker_end_chain(s->checker, c);
 }
 
 void
@@ -402,8 +390,10 @@ check_delivery(struct checker *k,
                const struct sim_conn *conn,
                const struct delivery *d)
 {
-    struct known *m = checker_bind(k, s, checker_by_body(k, s, d->body), &d->id);
-    struct broker *b = replica_broker(s->nodes[conn->leader].replica);
+    struct sim_node *leader = &s->nodes[conn->leader];
+    struct known *m =
+        checker_bind(k, s, leader, checker_by_body(k, s, d->body), &d->id);
+    struct broker *b = replica_broker(leader->replica);
     unsigned long long key = m->key;
     checker_body(s, m, d->body);
     if (d->fields.body_size != m->fields.body_size || d->fields.type != m->fields.type)
@@ -450,9 +440,10 @@ check_notice(struct checker *k,
              const struct notice *n)
 {
     struct known *m = checker_by_id(k, &n->id);
-    bool is_explained =
-        m != NULL && conn->attached_reign == conn->reign &&
-        (m->fields.durability == 0 || m->redriven_us != 0 || stay_may_be_undone(s));
+    bool is_lost = m != NULL && m->fields.durability == 0 &&
+                   !has_message(&s->nodes[conn->leader], &n->id);
+    bool is_explained = m != NULL && conn->attached_reign == conn->reign &&
+                        (is_lost || m->redriven_us != 0 || stay_may_be_undone(s));
     if (m == NULL || (m->admin_tries == 0 && !is_explained))
         sim_violation(s, "a notice of what no administrator did");
     m->noticed_conn = conn->number;

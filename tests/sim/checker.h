@@ -49,6 +49,7 @@ struct known {
     uint64_t noticed_conn; /* the last one that was to be told that it is taken away */
     uint32_t asks;         /* how often brokers were asked to publish it */
     uint32_t twins;        /* other messages that came of that */
+    bool has_no_publisher; /* a leader had heard of its end when it was last asked */
     struct message_fields fields; /* as published */
     uint32_t tries;               /* settles of any kind, sent and not refused */
     uint32_t dead_tries;          /* of these, into the DLQ */
@@ -163,9 +164,12 @@ void checker_told(struct checker *k,
 /* checker.c, for these */
 bool checker_is_sure(const struct sim *s, const struct known *m);
 /* m has that id: once and for all. Gives m, or its twin: the message of that id, where a
- * publish may be carried out again because nothing is left of the first time. */
-struct known *
-checker_bind(struct checker *k, struct sim *s, struct known *m, const struct uuid *id);
+ * publish may be carried out again because nothing is left of the first time at that leader. */
+struct known *checker_bind(struct checker *k,
+                           struct sim *s,
+                           struct sim_node *leader,
+                           struct known *m,
+                           const struct uuid *id);
 struct known *checker_by_id(const struct checker *k, const struct uuid *id);
 void checker_body(struct sim *s, const struct known *m, const struct blob *body);
 /* The whole message: nothing that was published with it is lost. */

@@ -98,15 +98,24 @@ links_passed(struct sim *s, const struct sim_conn *conn, const struct delivery *
     m->has_passed = m->has_passed || m->holder == conn->number;
 }
 
-/* until_ms: those without a connection may wait until then; 0: there may be none at all. */
+/* One of an earlier leader waits for its node; any other goes at once. */
+static uint64_t
+kept_until_ms(const struct sim *s, const struct session *x, uint64_t began_ms)
+{
+    bool is_awaited = s->is_newest && x->saved_ms <= began_ms;
+    return (is_awaited ? began_ms + LIMIT_STAY_MS : x->saved_ms) + 1000;
+}
+
+/* began_ms: of the reign; 0: it is the end, and there may be none at all. */
 static void
-check_given_back(struct sim *s, const struct state *state, uint64_t until_ms)
+check_given_back(struct sim *s, const struct state *state, uint64_t began_ms)
 {
     const struct queue *q = state_queue_by_name(state, slice_from_text(LINKS_QUEUE));
     for (struct tree_node *n = q == NULL ? NULL : tree_first(&q->line); n != NULL;
          n = tree_next(n)) {
         const struct session *x = CONTAINER_OF(n, struct session, in_line);
-        if (until_ms == 0 || (x->is_saved && state->stamp_ms > until_ms))
+        if (began_ms == 0 ||
+            (x->is_saved && state->stamp_ms > kept_until_ms(s, x, began_ms)))
             sim_violation(s, "given-back: link %llu is over and still there",
                           (unsigned long long)x->number);
     }
@@ -128,7 +137,7 @@ links_told(struct sim *s, const struct sim_conn *conn, const struct parcel *parc
         bind_id(s, number, &r->reply.id)->is_confirmed = true;
         if (!conn->is_from_log)
             check_given_back(s, replica_state(s->nodes[conn->leader].replica),
-                             s->reigns[conn->reign].began_ms + LIMIT_STAY_MS + 1000);
+                             s->reigns[conn->reign].began_ms);
     }
     if (parcel->kind == PARCEL_SETTLE && r->settle.outcome <= OUTCOME_ACK)
         links_message(s, number)->is_gone = true;

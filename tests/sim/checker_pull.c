@@ -284,6 +284,8 @@ pull_told(struct sim *s, const struct sim_conn *conn, const struct call *call)
                 (unsigned long long)key_of(s, m), (unsigned long long)got->until_ms,
                 got->deliveries);
         bind_id(s, m, &got->handle.id);
+        if (call->verb == CALL_PEEK)
+            continue;
         check_given(s, m, got, call->lease_secs);
         m->deliveries = got->deliveries;
         check_key(s, conn, m, got->until_ms - 1000 * call->lease_secs);

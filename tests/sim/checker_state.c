@@ -335,8 +335,8 @@ check_tree(struct checker *k, struct sim *s, const struct tree *tree)
 {
     for (struct tree_node *t = tree_first(tree); t != NULL; t = tree_next(t)) {
         const struct message *found = CONTAINER_OF(t, struct message, in_ids);
-        struct known *m =
-            checker_bind(k, s, checker_by_body(k, s, found->body), &found->id);
+        struct known *m = checker_bind(k, s, sim_leader(s),
+                                       checker_by_body(k, s, found->body), &found->id);
         checker_message(s, m, found->body, &found->fields);
         check_there(s, m, found);
     }

@@ -36,6 +36,41 @@ checker_silent(struct sim *s, struct sim_node *n)
                       n->id, (unsigned long long)(now_ms - log.majority_heard_ms));
 }
 
+/* --- What is asked again --- */
+
+void
+checker_asked(struct checker *k, struct sim *s, const struct parcel *parcel)
+{
+    const struct request *r = (const struct request *)(const void *)parcel;
+    struct sim_conn *conn = sim_conn_find(s, parcel->conn);
+    const struct blob *body = parcel->kind == PARCEL_PUBLISH ? r->publish.body
+                              : parcel->kind == PARCEL_LOGIN ? r->login->publish.body
+                              : parcel->kind == PARCEL_ADMIN ? r->admin->publish.body
+                                                             : NULL;
+    enum client_kind kind = s->clients[conn->client].kind;
+    if (body != NULL && kind == CLIENT_COPY_PUBLISHER)
+        copy_asked(s, conn, body);
+    if (body == NULL || kind == CLIENT_COPY_PUBLISHER || kind == CLIENT_LINK)
+        return;
+    struct known *m = checker_by_body(k, s, body);
+    m->asks++;
+    m->has_no_publisher = conn->doubt_us != 0;
+}
+
+void
+checker_ask_again(struct sim *s, const struct sim_conn *conn, const struct op *op)
+{
+    struct sim_client *c = &s->clients[conn->client];
+    checker_try(s->checker, op);
+    if (op->kind == OP_PUBLISH || (op->kind == OP_ADMIN && op->command == ADMIN_ADDMSG))
+        op->message->is_refused = false;
+    if (!sim_conn_listens(conn))
+        return;
+    client_op(c, op->number)->is_told = false;
+    if (op->kind == OP_LOGIN && !op->is_resume)
+        checker_end_chain(s->checker, c);
+}
+
 /* --- Who is closed --- */
 
 static void

@@ -23,7 +23,7 @@ struct word {
     uint32_t number;      /* as in its parcel */
     struct parcel *asked; /* a copy of the request or call, or NULL */
     struct bytes item;    /* with bodies; empty: it is not decided yet */
-    struct uuid id;       /* of a delivery */
+    struct uuid id;       /* of a delivery, or of the message that a call is given */
     struct op op;         /* that it was judged as the reply to; or number 0 */
     bool is_logged;
     bool is_fact;
@@ -162,6 +162,9 @@ decide(struct sim *s, const struct broker *b, struct parcel *parcel)
                       c->client);
     if (w == NULL)
         w = word_new(c, parcel);
+    const struct call *call = (const struct call *)(const void *)parcel;
+    if (parcel->kind == PARCEL_CALL && call->message_count > 0)
+        w->id = call->messages->handle.id;
     if (w->item.size == 0)
         write_item(&w->item, parcel);
     return w;
@@ -294,8 +297,13 @@ static bool
 lacks_gone_message(struct sim *s, const struct word *w, const struct parcel *parcel)
 {
     const struct call *call = (const struct call *)(const void *)parcel;
-    return s->nodes[w->conn->node].is_recovering && parcel->kind == PARCEL_CALL &&
-           call->verb == CALL_RECEIVE && call->code == 0 && call->message_count == 0;
+    const struct sim_node *n = &s->nodes[w->conn->node];
+    if (!n->is_recovering || parcel->kind != PARCEL_CALL ||
+        call->verb != CALL_RECEIVE || call->code != 0 || call->message_count > 0)
+        return false;
+    const struct queue *q = state_queue_by_name(
+        replica_state(n->replica), slice_of(call->queue, call->queue_size));
+    return q == NULL || queue_message(q, &w->id) == NULL;
 }
 
 void

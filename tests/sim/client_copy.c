@@ -20,12 +20,12 @@ make_body(const struct sim_client *c, uint64_t number)
 }
 
 static bool
-read_body(const struct delivery *d, struct copy_mark *ret_mark, uint32_t *ret_client)
+read_body(const struct blob *body, struct copy_mark *ret_mark, uint32_t *ret_client)
 {
     char text[BODY_BYTES + 1] = "";
-    if (d->body->size > BODY_BYTES || d->body->size != d->fields.body_size)
+    if (body->size > BODY_BYTES)
         return false;
-    memcpy(text, d->body->data, d->body->size);
+    memcpy(text, body->data, body->size);
     if (text[0] != 'c' || strlen(text) != 26)
         return false;
     *ret_client = (uint32_t)strtoul(text + 1, NULL, 10);
@@ -35,12 +35,25 @@ read_body(const struct delivery *d, struct copy_mark *ret_mark, uint32_t *ret_cl
 }
 
 void
+copy_asked(struct sim *s, struct sim_conn *conn, const struct blob *body)
+{
+    struct copy_mark mark;
+    uint32_t from;
+    s->reigns[conn->reign].has_copied = true;
+    if (conn->copy_reign != conn->reign && read_body(body, &mark, &from)) {
+        conn->copy_reign = conn->reign;
+        conn->first_copy = mark.number;
+    }
+}
+
+void
 copy_emitted(struct sim *s, const struct sim_conn *conn, const struct delivery *d)
 {
     struct sim_client *c = &s->clients[conn->client];
     struct copy_mark mark;
     uint32_t from;
-    if (!read_body(d, &mark, &from) || c->kind != CLIENT_COPY_SUBSCRIBER)
+    if (!read_body(d->body, &mark, &from) || d->body->size != d->fields.body_size ||
+        c->kind != CLIENT_COPY_SUBSCRIBER)
         sim_violation(s, "copy: client %u is sent what nobody published", c->id);
     if (c->copies_conn != conn->number || c->copies_reign != conn->reign) {
         memset(c->copies, 0, sizeof c->copies);
@@ -50,6 +63,11 @@ copy_emitted(struct sim *s, const struct sim_conn *conn, const struct delivery *
     const struct copy_mark *last = &c->copies[from];
     /* What an older connection had sent may arrive after its successor's first. */
     bool is_next = last->conn != mark.conn || mark.number == last->number + 1;
+    /* One that has stayed is sent all that this leader publishes. */
+    const struct sim_conn *publisher = sim_conn_find(s, mark.conn);
+    if (conn->attached_reign == conn->reign && mark.conn > last->conn &&
+        publisher->copy_reign == conn->reign)
+        is_next = mark.number <= publisher->first_copy;
     if (!is_next)
         sim_violation(s, "copy: client %u is sent number %llu of client %u after %llu",
                       c->id, (unsigned long long)mark.number, from,

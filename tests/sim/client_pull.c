@@ -1,6 +1,6 @@
 /* Clients of the pull API: each sends messages to a queue of their own, receives some
  * with a lease, and finishes them, gives them back, keeps them longer or forgets them;
- * uses handles that are over, repeats sends, and starts, lists and cancels runs. What they
+ * peeks, uses handles that are over, repeats sends, and starts, lists and cancels runs. What they
  * may be told is in checker_pull.c and checker_run.c. */
 #include "client.h"
 
@@ -102,7 +102,7 @@ start_redrive(struct sim *s)
 static struct call *
 make_receive(struct sim *s, struct sim_client *c)
 {
-    struct call *call = call_about(c, CALL_RECEIVE);
+    struct call *call = call_about(c, sim_chance(s, 100) ? CALL_PEEK : CALL_RECEIVE);
     call->has_lease = call->has_wait = true;
     call->lease_secs = (uint32_t)sim_range(s, 1, PULL_LEASE_SECS);
     call->wait_secs = (uint32_t)sim_range(s, 0, 2);

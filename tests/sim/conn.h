@@ -41,6 +41,8 @@ struct sim_conn {
     uint64_t closed_reign;   /* and whose broker has closed it */
     struct known *owed;      /* the last message that was lost on its way, */
     uint64_t owed_reign;     /* and in which reign */
+    uint64_t first_copy;     /* the number of its first copy that a leader was asked, */
+    uint64_t copy_reign;     /* and the last reign that was asked any */
     bool is_ending;          /* its node has been told to close it */
     bool was_given_up;       /* with its node, by a leader */
     bool is_from_log;        /* the word that is being judged was never let out */

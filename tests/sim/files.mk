@@ -66,7 +66,8 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=filter_passes,--wrap=queue_replay,--wrap=feeder_replay,--wrap=topic_undo \
 	-Wl,--wrap=subscription_takes,--wrap=subscription_defaults \
 	-Wl,--wrap=broker_handle,--wrap=broker_attach,--wrap=broker_take_parcels,--wrap=broker_await_gateways \
-	-Wl,--wrap=receipts_note,--wrap=receipts_note_taken,--wrap=receipts_write,--wrap=receipts_close_origin,--wrap=session_attach \
+	-Wl,--wrap=receipts_note,--wrap=receipts_note_taken,--wrap=receipts_write,--wrap=receipts_write_kept \
+	-Wl,--wrap=receipts_close_origin,--wrap=session_attach \
 	-Wl,--wrap=gateway_recover,--wrap=gateway_receive,--wrap=channel_receive \
 	-Wl,--wrap=entry_add,--wrap=batch_add_session \
 	-Wl,--wrap=link_credit,--wrap=link_detach,--wrap=settle_message,--wrap=publish_handle,--wrap=trail_set_text \

@@ -288,6 +288,12 @@ static const struct mutant mutants[] = {
      .what = "a link takes a message without a receipt",
      .broken = BROKEN_TAKEN,
      .plan = PLAN_UNHEARD},
+    {.name = "missed",
+     .what = "a copy subscriber stays although it has missed copies",
+     .broken = BROKEN_MISSED},
+    {.name = "passed",
+     .what = "durability 0 is handed over without its answers",
+     .broken = BROKEN_PASSED},
 };
 
 size_t

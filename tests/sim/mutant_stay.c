@@ -13,6 +13,7 @@ WRAPPED(broker_await_gateways);
 WRAPPED(receipts_note);
 WRAPPED(receipts_note_taken);
 WRAPPED(receipts_write);
+WRAPPED(receipts_write_kept);
 WRAPPED(receipts_close_origin);
 WRAPPED(session_attach);
 WRAPPED(gateway_recover);
@@ -35,6 +36,9 @@ __wrap_broker_attach(struct broker *b, struct attach *attach)
     checker_world()->counts.attached++;
     if (mutant_breaks(BROKEN_RESEND))
         attach->sent_count = 0;
+    const struct queue *q = state_queue(b->state, attach->standing.ticket.queue);
+    if (q != NULL && mutant_breaks(BROKEN_MISSED))
+        part_of(q)->has_copied = false;
     __real_broker_attach(b, attach);
 }
 
@@ -77,6 +81,13 @@ __wrap_receipts_write(struct broker *b)
 {
     if (!mutant_breaks(BROKEN_APART) || b->batches.open % 2 == 0)
         __real_receipts_write(b);
+}
+
+void
+__wrap_receipts_write_kept(struct broker *b)
+{
+    if (!mutant_breaks(BROKEN_PASSED))
+        __real_receipts_write_kept(b);
 }
 
 void
