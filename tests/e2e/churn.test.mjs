@@ -11,6 +11,7 @@ const IS_LONG = TOTAL >= 10000;
 const WAVE = 84; // a multiple of the kinds and of the nodes: every kind comes through every node
 const CUT = { connections: IS_LONG ? 500 : 150, rounds: IS_LONG ? 20 : 6 };
 const TASKS = CUT.connections + 20;
+const LOGIN_SECS = 60; // one process shakes all hands, and on a busy machine it takes more than the default for a round
 const RESIDENTS = 2; // the administrator and the publisher that stay
 const LOG_CACHE_BYTES = 32 << 20;
 const ALLOWED_KIB = IS_LONG ? 2048 : 1536; // what the log and an allocator may keep: 1.5 KiB a connection in the short run, 0.2 in the long one
@@ -20,7 +21,7 @@ let admin;
 let publisher;
 const patient = []; // connections that wait until the server closes them
 before(async () => {
-  cluster = await Cluster.up({ nodes: 3, set: { "max-tasks": TASKS, "saved-session-timeout-secs": 4 } });
+  cluster = await Cluster.up({ nodes: 3, set: { "max-tasks": TASKS, "saved-session-timeout-secs": 4, "no-reply-timeout-secs": LOGIN_SECS } });
   admin = await cluster.admin({ node: 0 });
   publisher = await cluster.publisher({ node: 1 });
   await fillLogCache();
@@ -79,7 +80,7 @@ async function inUse() {
 async function sample(t, what, base, allowedKib = ALLOWED_KIB) {
   await admin.ask({ cmd: "setcfg", "no-reply-timeout-secs": 1 });
   await Promise.all(patient.splice(0));
-  await admin.ask({ cmd: "setcfg", "no-reply-timeout-secs": 10 });
+  await admin.ask({ cmd: "setcfg", "no-reply-timeout-secs": LOGIN_SECS });
   await settle();
   let now;
   await until(async () => {

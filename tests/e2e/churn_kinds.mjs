@@ -29,11 +29,15 @@ const deflated = deflateRawSync(Buffer.from(text)).subarray(0, 6000);
  * The pong between them says that the server has inflated the first one. at: 0 while the login itself comes in pieces.
  */
 export async function cutMidMessage(cluster, node, role = "publisher") {
+  const began = Date.now();
   const client = role ? await cluster.client(role, { node, ...(role === "subscriber" && { capacity: 1 }) }) : await Client.open(cluster.info.nodes[node].url, cluster.ca);
   if (!client.socket.extensions.includes("permessage-deflate")) throw new Error("not compressed");
   const socket = client.socket._socket;
   socket.write(frame(deflated.subarray(0, 3000), { fin: false, compressed: true }));
-  const pong = new Promise((done, fail) => { client.socket.once("pong", done); client.socket.once("close", () => fail(new Error("closed before the pong"))); });
+  const pong = new Promise((done, fail) => {
+    client.socket.once("pong", done);
+    client.socket.once("close", (code) => fail(new Error(`${role || "a stranger"} is closed with ${code} after ${Date.now() - began} ms, before the pong`)));
+  });
   client.socket.ping();
   await pong;
   const second = frame(deflated.subarray(3000), { opcode: 0 });
