@@ -20,6 +20,8 @@ const CONDITION_MS = 30000;
 // A node that gets no time for a second must not cost the others their leader in the middle of a test about something
 // else. A leader that is ended is followed at once all the same. Tests of a frozen one have the default, 1000.
 const CALM_ELECTION_MS = 4000;
+// Left to itself a new cluster is nearly always led by node 1, and a test that counts on that would fail by chance.
+const FIRST_LEADER = 2;
 
 /** A program of the build: of HOLDFAST_BIN if that is set. folder: of its sources. */
 export function program(folder, name) {
@@ -83,7 +85,13 @@ export class Cluster {
       }
     }
     c.ca = readFileSync(c.info.ca);
+    if (nodes > 1) await c.leadBy(FIRST_LEADER);
     return c;
+  }
+
+  /** Hands leadership to that node, unless it has it. */
+  leadBy(id) {
+    return until(() => this.leader() === id || (this.ctl(id, "cluster", "step-down", "--to", String(id)) && this.leader() === id));
   }
 
   run(...args) {

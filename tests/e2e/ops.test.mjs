@@ -91,7 +91,7 @@ test("messages, clients and refusals are counted where they are", async () => {
   assert.equal(value(m, "holdfast_requests_refused_total", { code: "301" }), 1);
   await first.drop();
   await until(async () => value(await scrape(leader), "holdfast_queue_saved_sessions", { queue }) === 1);
-  const again = await cluster.subscriber(10, { sessionid: first.loginReply.sessionid });
+  const again = await cluster.subscriber(10, { node: places[0], sessionid: first.loginReply.sessionid });
   await again.ask({ logout: true });
   const second = await cluster.subscriber(10);
   for (let i = 0; i < 3; i++) await second.message();
