@@ -2,11 +2,13 @@
  *
  * A node asks for one piece at a time, so a frame of Raft waits behind one piece at most.
  * The question names size and checksum, and the peer compares its file with them before
- * it gives the first piece: a damaged copy never overwrites another. Pieces go straight
- * into the file, whose end the log may be writing meanwhile.
+ * it gives the first piece. Pieces go straight into a new file, whose end the log may be
+ * writing meanwhile. Over what a node has they go only when all are there and checked: a
+ * damaged copy never overwrites another.
  *
  * If nobody gives it whole, all are asked again for their copies as they are (merge.c). */
 #include "archive/inside.h"
+#include "base/crc32c.h"
 
 #define ANSWER_MS     1000
 #define ASKS          3       /* without an answer; then the next peer */
@@ -147,12 +149,18 @@ static enum status
 store_piece(struct keeper *k, struct slice piece)
 {
     struct fetch *f = &k->fetch;
-    if (!f->is_merging)
-        return write_bytes(k, f->segment, f->offset, piece,
-                           &k->status.fetched_bytes_total);
+    uint64_t *total_bytes = &k->status.fetched_bytes_total;
+    if (!f->is_merging && !f->had_file)
+        return write_bytes(k, f->segment, f->offset, piece, total_bytes);
     bytes_put_slice(&f->copy, piece);
-    return f->copy.size < f->listed.size_bytes ? ST_OK
-                                               : merge_copy(k, f->segment, &f->copy);
+    if (f->copy.size < f->listed.size_bytes)
+        return ST_OK;
+    if (f->is_merging)
+        return merge_copy(k, f->segment, &f->copy);
+    if (crc32c(0, f->copy.data, f->copy.size) != f->listed.crc)
+        return ST_OK; /* and the next peer is asked, for the file is as it was */
+    return write_bytes(k, f->segment, 0, slice_of(f->copy.data, f->copy.size),
+                       total_bytes);
 }
 
 static void
@@ -225,6 +233,7 @@ begin(struct keeper *k, struct kept_segment *s)
                               .listed = s->listed,
                               .view = k->view,
                               .peers_left = k->view.peer_count,
+                              .had_file = s->file_bytes > 0,
                               .may_exist = !k->view.has_all_peers};
     if (k->now_ms < k->silent_until_ms)
         ask_last(&k->fetch.view, k->silent_peer);

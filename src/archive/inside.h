@@ -47,7 +47,8 @@ struct fetch {
     uint64_t ask_at_ms;
     bool may_exist;  /* some member has not said that it lacks it */
     bool is_merging; /* nobody gave it whole: all are asked again, for what they have */
-    struct bytes copy; /* then: the peer's, so far */
+    bool had_file;
+    struct bytes copy; /* with either: the peer's, so far */
 };
 
 struct keeper {

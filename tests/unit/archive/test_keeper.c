@@ -314,6 +314,30 @@ START_TEST(two_copies_are_merged_while_the_third_node_is_away)
 }
 END_TEST
 
+/* As when a slow peer answers the question for any copy while a whole one is asked for. */
+START_TEST(a_damaged_copy_that_comes_unasked_overwrites_nothing)
+{
+    kept_stop(c);
+    file(a, 1)->data[7] ^= 1;
+    file(b, 1)->data[3 * BODY_BYTES / 2] ^= 1;
+    b->is_deaf = true;
+    ck_assert_ptr_null(kept_read(a, segment(1), 0, true));
+    keepers_run(&t, 10);
+    struct archive_frame late = {.type = ARCHIVE_FRAME_PIECE, .segment = segment(1)};
+    for (; late.offset < late.segment.size_bytes; late.offset += ARCHIVE_PIECE_BYTES) {
+        uint32_t left = late.segment.size_bytes - late.offset;
+        late.piece = slice_of(file(b, 1)->data + late.offset,
+                              left < ARCHIVE_PIECE_BYTES ? left : ARCHIVE_PIECE_BYTES);
+        kept_receive(a, 2, archive_frame_encode(&late));
+    }
+    b->is_deaf = false;
+    t.now_ms += DAY_MS;
+    keepers_run(&t, 15000);
+    assert_whole(a);
+    assert_whole(b);
+}
+END_TEST
+
 START_TEST(a_new_node_gets_what_is_left_of_a_lost_segment_once)
 {
     const size_t last = segment(1).size_bytes - BODY_BYTES;
@@ -434,6 +458,7 @@ keeper_suite(void)
     tcase_add_test(tc, what_the_broker_asks_for_is_fetched_first);
     tcase_add_test(tc, copies_with_different_gaps_make_a_whole_one);
     tcase_add_test(tc, two_copies_are_merged_while_the_third_node_is_away);
+    tcase_add_test(tc, a_damaged_copy_that_comes_unasked_overwrites_nothing);
     tcase_add_test(tc, a_new_node_gets_what_is_left_of_a_lost_segment_once);
     tcase_add_test(tc, a_peer_that_is_silent_or_lies_is_passed_over);
     tcase_add_test(tc, a_segment_is_lost_when_all_members_lack_it_until_it_is_put_back);
