@@ -372,7 +372,11 @@ shed(struct replica *r)
 static bool
 has_replayed(const struct replica *r, const struct rlog_status *log)
 {
-    return r->has_own_term && !log->is_gated &&
+    /* In a quiet cluster no entry may follow the snapshot for a long time. */
+    bool has_term =
+        r->has_own_term || (log->leader != 0 && r->restore.term == log->term &&
+                            log->applied_index == log->last_index);
+    return has_term && !log->is_gated &&
            (log->applied_index >= r->opened_index ||
             log->applied_index == log->last_index);
 }

@@ -23,6 +23,7 @@ enum phase {
 struct restore {
     struct state *old; /* the one before, being taken apart; or NULL */
     uint64_t next_ms;  /* not before */
+    uint64_t term;     /* of the last snapshot that it began to load */
     bool is_open;      /* the node has started: in steps from now on */
     uint64_t total;    /* snapshots of others, since then */
 };

@@ -48,7 +48,7 @@ replica_restore_cb(void *ctx, uint64_t index, uint64_t term)
 {
     struct replica *r = ctx;
     enum status st = ST_AGAIN;
-    (void)term;
+    r->restore.term = term;
     assert(r->phase == PHASE_FOLLOWING);
     imaging_begin_load(&r->imaging, r->rlog, index);
     if (r->restore.is_open) {

@@ -25,6 +25,7 @@ static struct three t;
 static struct worker workers[NODES];
 static struct one *leader;
 static struct worker *leaders;
+static bool may_be_damaged;
 
 static void
 put(void *box, struct archive_job *job)
@@ -59,7 +60,19 @@ static void
 event_cb(void *ctx, const char *event, const char *fields)
 {
     (void)ctx;
-    ck_assert_msg(strcmp(event, "archive.damaged") != 0, "%s %s", event, fields);
+    ck_assert_msg(may_be_damaged || strcmp(event, "archive.damaged") != 0, "%s %s",
+                  event, fields);
+}
+
+/* And its node anew. */
+static void
+start_keeper(struct one *n)
+{
+    struct worker *w = &workers[n->id - 1];
+    const struct archive_files files = memfiles_table(&w->files);
+    w->keeper = keeper_new(&files, &(struct keeper_callbacks){put, event_cb, &w->done});
+    n->archive = (struct archive_worker){post, take, w, false};
+    one_reopen(n);
 }
 
 static void
@@ -67,14 +80,10 @@ setup(void)
 {
     uint64_t batch = 0;
     three_start(&t);
-    for (int i = 0; i < NODES; i++) {
-        struct worker *w = memset(&workers[i], 0, sizeof *w);
-        const struct archive_files files = memfiles_table(&w->files);
-        w->keeper =
-            keeper_new(&files, &(struct keeper_callbacks){put, event_cb, &w->done});
-        t.nodes[i].archive = (struct archive_worker){post, take, w, false};
-        one_reopen(&t.nodes[i]);
-    }
+    memset(workers, 0, sizeof workers);
+    may_be_damaged = false;
+    for (int i = 0; i < NODES; i++)
+        start_keeper(&t.nodes[i]);
     leader = three_leader(&t);
     leaders = &workers[leader->id - 1];
     ck_assert_int_eq(
@@ -210,6 +219,23 @@ START_TEST(the_leader_drops_what_no_majority_has_room_for)
 }
 END_TEST
 
+START_TEST(a_follower_that_starts_from_a_snapshot_repairs_without_another_entry)
+{
+    struct one *follower = &t.nodes[leader->id % NODES];
+    struct memfiles *files = &workers[follower->id - 1].files;
+    publish(3);
+    three_run(&t, 2000);
+    replica_want_image(follower->replica, replica_state(follower->replica)->applied);
+    three_run(&t, 2000);
+    bytes_clear(memfiles_bytes(files, (struct segment_name){topic()->number, 0}));
+    keeper_free(workers[follower->id - 1].keeper);
+    may_be_damaged = true;
+    start_keeper(follower);
+    three_run(&t, 5000);
+    assert_all_whole();
+}
+END_TEST
+
 /* Seed 1971: the last whole copy was removed with its node. */
 START_TEST(the_others_are_needed_while_one_node_misses_segments)
 {
@@ -329,6 +355,8 @@ archiving_suite(void)
     tcase_add_test(tc,
                    P8_a_leader_takes_no_requests_while_too_much_waits_for_its_keeper);
     tcase_add_test(tc, the_leader_drops_what_no_majority_has_room_for);
+    tcase_add_test(
+        tc, a_follower_that_starts_from_a_snapshot_repairs_without_another_entry);
     tcase_add_loop_test(tc, the_others_are_needed_while_one_node_misses_segments, 0,
                         NODES);
     tcase_add_test(tc, a_frame_that_is_none_is_refused);
