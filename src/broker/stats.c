@@ -91,11 +91,11 @@ row_time(struct broker *b, const struct part *part, enum setting_id id)
 }
 
 static void
-add(struct broker *b, struct part *part, const struct record *record)
+add(struct broker *b, const struct record *record)
 {
     uint64_t stamp_ms = batch_begin_now(b, false);
     state_apply_record(b->state, record, stamp_ms);
-    batch_add(b, part, record);
+    batch_add(b, NULL, record); /* not the queue's usage: else it would never be idle */
 }
 
 /* Once a day: days that are older than the retention go, if there can be any. */
@@ -116,7 +116,7 @@ trim(struct broker *b, struct part *part, bool is_usage)
     record.queue = q->number;
     record.before_day = today - kept_days;
     record.trim_usage = is_usage;
-    add(b, part, &record);
+    add(b, &record);
 }
 
 /* Those of all queues are due at the same second: some now, the others in the turns of
@@ -163,7 +163,7 @@ stats_row(struct broker *b, struct part *part)
     record.stats.at_secs = row_time(b, part, SETTING_STATS_FREQUENCY_SECS);
     part_live(b, part, record.stats.columns);
     if (!is_idle(b, part->queue->stats, record.stats.columns, STATS_COLUMNS))
-        add(b, part, &record);
+        add(b, &record);
     trim(b, part, false);
     schedule(b, part, TIMER_STATS, SETTING_STATS_FREQUENCY_SECS);
 }
@@ -184,7 +184,7 @@ usage_row(struct broker *b, struct part *part)
     };
     part->net_sent = part->net_received = part->written = 0;
     if (!is_idle(b, part->queue->usage, record.usage.columns, USAGE_COLUMNS))
-        add(b, part, &record);
+        add(b, &record);
     trim(b, part, true);
     schedule(b, part, TIMER_USAGE, SETTING_USAGE_FREQUENCY_SECS);
 }

@@ -73,6 +73,15 @@ START_TEST(a_queue_that_nobody_uses_stores_one_row_and_shows_them_all)
 }
 END_TEST
 
+START_TEST(a_usage_row_is_no_use_of_its_queue)
+{
+    pass(100);
+    uint64_t count = history_row_count(world_queue(&w)->usage);
+    pass(100);
+    ck_assert_uint_eq(history_row_count(world_queue(&w)->usage), count);
+}
+END_TEST
+
 START_TEST(rows_of_many_queues_are_made_in_several_turns)
 {
     char name[] = "q000";
@@ -106,6 +115,7 @@ suite_rows(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, a_queue_that_nobody_uses_stores_one_row_and_shows_them_all);
     tcase_add_test(tc, rows_of_many_queues_are_made_in_several_turns);
+    tcase_add_test(tc, a_usage_row_is_no_use_of_its_queue);
     suite_add_tcase(suite, tc);
     return suite;
 }
