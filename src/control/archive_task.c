@@ -9,7 +9,7 @@
 
 #include <stdio.h>
 
-#define READING_TASKS 2 /* at once: half of the pool */
+#define READING_TASKS 2 /* at once: half of the pool; and one that no key can take */
 #define PROGRESS_MS   500
 
 enum task_stage {
@@ -223,11 +223,11 @@ archive_task_begin(struct command *command,
     n->archive_tasks = t;
     for (const struct archive_task *other = t; other != NULL; other = other->next)
         reading += other->callbacks.read_cb != NULL;
-    if (reading > READING_TASKS)
+    if (reading > READING_TASKS + (command->caller == NULL))
         command_fail(end(t), EXIT_REFUSED,
-                     "%d commands are reading this node's archives already: try again "
+                     "%u commands are reading this node's archives already: try again "
                      "later, or on another node",
-                     READING_TASKS);
+                     reading - 1);
     else
         go_on(t, node_now_ms());
 }
