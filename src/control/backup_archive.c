@@ -155,6 +155,11 @@ answer_cb(void *ctx, struct command *command, const struct archive_listing *list
             BACKUP_SEGMENT_HEAD_BYTES + listing->segments[i].size_bytes;
     }
     command->stream = control_stream_new(&n->loop, &stream);
+    struct json_writer w;
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_u64(&w, "node", n->config->node_id);
+    json_object_end(&w);
     command_done(command);
 }
 

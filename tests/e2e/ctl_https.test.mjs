@@ -84,6 +84,13 @@ test("a backup that breaks off leaves no file", async (t) => {
   assert.deepEqual(readdirSync(cluster.dir).filter((name) => name.startsWith("broken")), []);
 });
 
+test("a backup whose archives come from another node than its state is not made", async (t) => {
+  let node = 0;
+  const url = await fake(t, (_, response) => response.end(`{"exit":0,"text":"","json":{"node":${++node}},"stream":4}\npart{"exit":0,"text":"","json":{"whole":true}}\n`));
+  await bad(`backup mixed.backup --with-archive ${at(url)}`, EXIT.failed, /node 1 .* node 2/);
+  assert.deepEqual(readdirSync(cluster.dir).filter((name) => name.startsWith("mixed")), []);
+});
+
 test("progress ahead of the answer is no part of it, in chunks of any size or without", async (t) => {
   const body = '{"progress":{"bytes":1,"total_bytes":2}}\n{"exit":0,"text":"done"}\n';
   for (const send of [(response) => response.end(body), (response) => [...body].forEach((byte) => response.write(byte))])

@@ -29,6 +29,7 @@ struct download {
     struct bytes buffer; /* read, not yet used */
     struct control_answer answer;
     struct progress progress;
+    int64_t node; /* that has answered first; 0: none, or it did not say */
 };
 
 /* --- reading from the node --- */
@@ -162,6 +163,26 @@ receive_end(struct download *d)
     return CTL_DONE;
 }
 
+/* Behind one name there may be several, and another one may lack the newest segments. */
+static enum ctl_exit
+check_node(struct download *d)
+{
+    struct json_object o;
+    int64_t node = 0;
+    json_object_init(&o);
+    (void)json_parse(&o, slice_of(d->answer.json.data, d->answer.json.size));
+    const struct json_member *m = json_find(&o, "node");
+    bool is_known = m != NULL && json_whole(m->value, &node) == ST_OK;
+    json_object_fini(&o);
+    if (is_known && d->node != 0 && node != d->node)
+        return ctl_fail(d->o, CTL_FAILED,
+                        "node %lld gave the state and node %lld the archives: name one "
+                        "node in --url",
+                        (long long)d->node, (long long)node);
+    d->node = node;
+    return CTL_DONE;
+}
+
 static enum ctl_exit
 download(struct download *d, const struct options *o, const char *const words[2])
 {
@@ -175,7 +196,9 @@ download(struct download *d, const struct options *o, const char *const words[2]
         return control_print(d->o, &d->answer);
     if (!d->answer.has_stream)
         return ctl_fail(d->o, CTL_FAILED, "the node's answer cannot be read");
-    code = receive(d);
+    code = check_node(d);
+    if (code == CTL_DONE)
+        code = receive(d);
     return code == CTL_DONE ? receive_end(d) : code;
 }
 
