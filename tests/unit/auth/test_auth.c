@@ -3,7 +3,6 @@
 #include "auth/auth.h"
 
 #include "auth/throttle.h"
-
 #include "suites.h"
 
 #include <poll.h>
@@ -12,34 +11,36 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#define NOW 1000000
+#define NOW  1000000
+#define GOOD 100 /* the connection whose turn is watched */
 
 static struct auth *a;
 static struct login_secret s; /* of ann, "right" */
 static int bell = -1;
 static uint64_t now_ms;
-static uint64_t unwanted; /* a bit a connection */
+static uint64_t unwanted;     /* a bit a connection */
+static unsigned turns, ahead; /* given to a worker: all, and those before GOOD */
 
 static void
 ring(void *ctx)
 {
-    uint64_t one = 1;
     (void)ctx;
-    ck_assert_int_eq(write(bell, &one, sizeof one), sizeof one);
+    ck_assert_int_eq(eventfd_write(bell, 1), 0);
 }
 
 static bool
 is_wanted(void *ctx, uint64_t conn)
 {
     (void)ctx;
+    ahead = conn == GOOD ? turns : ahead;
+    turns++;
     return conn >= 64 || (unwanted >> conn & 1) == 0;
 }
 
 static struct login_secret
 marked_secret_of(const char *name, const char *password)
 {
-    struct login_secret made;
-    memset(&made, 0, sizeof made);
+    struct login_secret made = {0};
     ck_assert_int_eq(
         auth_make_secret(slice_from_text(name), slice_from_text(password), &made),
         ST_OK);
@@ -64,7 +65,7 @@ set_up(void)
     const struct auth_options options = {.bell_cb = ring, .is_wanted_cb = is_wanted};
     bell = eventfd(0, EFD_NONBLOCK);
     now_ms = NOW;
-    unwanted = 0;
+    unwanted = turns = ahead = 0;
     s = secret_of("ann", "right", 16);
     ck_assert_int_eq(auth_open(&options, &a), ST_OK);
 }
@@ -114,14 +115,24 @@ result(void)
     struct auth_result got;
     for (int i = 0; i < 100; i++) {
         struct pollfd p = {.fd = bell, .events = POLLIN};
-        uint64_t rung;
         if (auth_take(a, now_ms, &got))
             return got;
         if (poll(&p, 1, 100) > 0)
-            ck_assert_int_eq(read(bell, &rung, sizeof rung), sizeof rung);
+            ck_assert_int_eq(eventfd_read(bell, &(eventfd_t){0}), 0);
     }
     ck_abort_msg("no result");
     return got;
+}
+
+/* Gives how many were answered first, which is luck if both workers had work. */
+static unsigned
+log_in_from(uint16_t from)
+{
+    unsigned before = 0;
+    ck_assert_int_eq(check_from(from, GOOD, "ann", "right"), AUTH_WAIT);
+    while (result().conn != GOOD)
+        before++;
+    return before;
 }
 
 static void
@@ -136,11 +147,10 @@ START_TEST(a_password_is_right_or_wrong)
 {
     ck_assert_int_eq(check(1, "ann", "right"), AUTH_WAIT);
     expect(1, AUTH_GOOD);
-    static const char *const wrong[][2] = {{"ann", "wrong"},
-                                           {"ann", ""},
-                                           {"ann", "right "},
-                                           {"an", "right"},
-                                           {"", "right"}};
+    static const char *const wrong[][2] = {
+        {"ann", "wrong"}, {"ann", ""},   {"ann", "right "},
+        {"an", "right"},  {"", "right"},
+    };
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
         ck_assert_int_eq(check(2 + i, wrong[i][0], wrong[i][1]), AUTH_WAIT);
         expect(2 + i, AUTH_BAD);
@@ -253,11 +263,8 @@ START_TEST(a_calm_address_does_not_wait_for_one_that_guesses)
     expect(0, AUTH_BAD);
     for (uint64_t i = 1; i <= 20; i++)
         guess(1, i);
-    ck_assert_int_eq(check_from(2, 100, "ann", "right"), AUTH_WAIT);
-    unsigned before = 0;
-    while (result().conn != 100)
-        before++;
-    ck_assert_uint_le(before, 3); /* two were being computed */
+    (void)log_in_from(2);
+    ck_assert_uint_le(ahead, 3); /* the first, and two that were being computed */
 }
 END_TEST
 
@@ -284,11 +291,8 @@ START_TEST(a_good_newcomer_does_not_wait_for_all_that_came_before)
     s = secret_of("ann", "right", 0);
     for (uint64_t i = 1; i <= 40; i++)
         guess((uint16_t)i, i);
-    ck_assert_int_eq(check_from(100, 100, "ann", "right"), AUTH_WAIT);
-    unsigned before = 0;
-    while (result().conn != 100)
-        before++;
-    ck_assert_uint_le(before, 5);
+    unsigned before = log_in_from(100);
+    ck_assert_uint_le(ahead, 5);
     for (; before < 40; before++) /* the others are wrong then, without a worker */
         ck_assert_int_eq(result().outcome, AUTH_BAD);
 }
@@ -348,11 +352,7 @@ START_TEST(attempts_whose_connection_is_gone_cost_nothing)
     for (uint64_t i = 0; i < 20; i++)
         guess(1, i);
     unwanted = (UINT64_C(1) << 20) - 1;
-    ck_assert_int_eq(check(63, "ann", "right"), AUTH_WAIT);
-    unsigned before = 0;
-    while (result().conn != 63)
-        before++;
-    ck_assert_uint_le(before, 3); /* that were handed out before they left */
+    ck_assert_uint_le(log_in_from(1), 3); /* that were handed out before they left */
 }
 END_TEST
 
