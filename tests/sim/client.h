@@ -123,9 +123,9 @@ void client_redrive(struct sim *s, struct sim_client *c);
 
 /* client_copy.c */
 void copy_wake(struct sim *s, struct sim_client *c);
-/* Checks: a delivery leaves for a subscriber; a reply does for a publisher. */
 /* The leader of its reign is asked to publish that. */
 void copy_asked(struct sim *s, struct sim_conn *conn, const struct blob *body);
+/* Checks: a delivery leaves for a subscriber; a reply does for a publisher. */
 void copy_emitted(struct sim *s, const struct sim_conn *conn, const struct delivery *d);
 void copy_told(struct sim *s, const struct sim_conn *conn, const struct reply *reply);
 
