@@ -83,16 +83,16 @@ check_limit(struct slice packed, size_t max_bytes, enum status expected, size_t 
 }
 
 /* What a new codec holds afterwards, and that it gives all of it back. */
-static bool
-is_frugal(struct slice packed, size_t max_bytes, enum status expected)
+static void
+check_memory(struct slice packed, size_t max_bytes, enum status expected)
 {
     struct slice message = {NULL, 0};
     size_t before = allocated_bytes();
     struct ws_codec *fresh = ws_codec_new();
     require(ws_unpack(fresh, packed, max_bytes, &message) == expected);
-    bool is_bounded = allocated_bytes() <= before + max_bytes + STREAM_BYTES;
+    require(allocated_bytes() <= before + max_bytes + STREAM_BYTES);
     ws_codec_free(fresh);
-    return is_bounded && allocated_bytes() <= before;
+    require(allocated_bytes() <= before);
 }
 
 /* Packs it as the server would, and reads that. */
@@ -180,9 +180,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     enum status expected = inflate_slowly(packed, max_bytes, &out);
     struct slice message = slice_of(out.data, out.size);
     check_limit(packed, max_bytes, expected, out.size);
-    /* The count is the whole process's, and a thread of the fuzzer may just be starting. */
-    if (!is_frugal(packed, max_bytes, expected))
-        require(is_frugal(packed, max_bytes, expected));
+    check_memory(packed, max_bytes, expected);
     if (expected == ST_OK && out.size > 0) {
         check_limit(packed, out.size, ST_OK, out.size);
         check_limit(packed, out.size - 1, ST_RANGE, 0);
