@@ -210,7 +210,8 @@ export const ROUNDS = {
   trio: { nodes: 3, round: trio, parts: [...ONE, "two votes"], stop: "SIGKILL" },
   install: { nodes: 3, round: catchUp, before: leaveBehind, parts: ["a snapshot installed"], stop: "SIGKILL", fill: 0 },
   torn: { nodes: 3, round: catchUp, before: tear, parts: ["a tail cut"], stop: "SIGTERM" },
-  aside: { nodes: 3, round: catchUp, before: damage, parts: ["a log set aside", "a snapshot installed"], stop: "SIGTERM", isAside: true },
+  // It gets the whole log again in each life: what a life adds to that, adds calls to the next.
+  aside: { nodes: 3, round: catchUp, before: damage, parts: ["a log set aside", "a snapshot installed"], stop: "SIGTERM", isAside: true, fill: 2 },
 };
 
 export function missingParts(round, calls) {
