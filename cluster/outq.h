@@ -31,7 +31,7 @@ struct outq {
     size_t count;
     size_t bytes; /* put and not yet consumed, gathered ones included */
     size_t limit_bytes;
-    struct blob *chunk; /* small pieces go here; what is behind chunk_used is free */
+    struct blob *chunk; /* small pieces go here; what is after chunk_used is free */
     uint32_t chunk_used;
     uint8_t *gather; /* OUTQ_GATHER_BYTES, made at first need */
     uint32_t gather_size;

@@ -35,7 +35,7 @@ feed(struct rlog *r,
 
 /* G13: the library keeps one uncommitted change, and forgets it when the next comes.
  * A leader makes a change only when the one before is committed: so a message that
- * joins our log behind that one, and begins with another, proves the commit. */
+ * joins our log after that one, and begins with another, proves the commit. */
 static void
 commit_earlier_change(struct rlog *r, const struct raft_append_entries *ae)
 {

@@ -2,7 +2,7 @@
  * desk_put().
  *
  * It has a mailbox of its own: when a node cannot take its clients' requests, those who want
- * to know why do not wait behind them. */
+ * to know why do not wait for them. */
 #ifndef HF_ADMIN_DESK_H
 #define HF_ADMIN_DESK_H
 

@@ -293,7 +293,7 @@ put_event(struct bytes *out, const char *name, const struct bytes *json)
     bytes_put_text(out, "\n\n");
 }
 
-/* A page of the audit log or the notices; the next one is asked for behind it. */
+/* A page of the audit log or the notices; the next one is asked for after it. */
 static void
 put_page(struct http_exchange *x, struct inquiry *q)
 {

@@ -1,6 +1,6 @@
 /* Keeper: fetching segments from the other nodes, and giving them theirs.
  *
- * A node asks for one piece at a time, so a frame of Raft waits behind one piece at most.
+ * A node asks for one piece at a time, so a frame of Raft waits for one piece at most.
  * The question names size and checksum, and the peer compares its file with them before
  * it gives the first piece. Pieces go straight into a new file, whose end the log may be
  * writing meanwhile. Over what a node has they go only when all are there and checked: a

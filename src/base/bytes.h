@@ -24,7 +24,7 @@ slice_of(const void *data, size_t size)
     return (struct slice){(const uint8_t *)data, size};
 }
 
-/* Behind the last byte. An empty slice may be {NULL, 0}, and NULL + 0 is undefined. */
+/* After the last byte. An empty slice may be {NULL, 0}, and NULL + 0 is undefined. */
 static inline const uint8_t *
 slice_end(struct slice s)
 {

@@ -13,7 +13,7 @@ is_digit(uint8_t c)
     return c >= '0' && c <= '9';
 }
 
-/* Behind the digits at p. */
+/* After the digits at p. */
 static const uint8_t *
 skip_digits(const uint8_t *p, const uint8_t *end)
 {
@@ -51,7 +51,7 @@ json_number_size(struct slice s)
     return (size_t)(p - s.data);
 }
 
-/* Behind any size that a text can have, so that sums with counts of digits are safe. */
+/* Beyond any size that a text can have, so that sums with counts of digits are safe. */
 #define EXPONENT_MAX ((int64_t)1 << 50)
 
 /* The exponent at p (after the e, or the end), held within +-EXPONENT_MAX. */
@@ -88,14 +88,14 @@ read_decimal(struct slice text)
     const uint8_t *end = text.data + text.size;
     const uint8_t *p = text.data + (d.is_negative ? 1 : 0);
     int64_t zeros = 0; /* after the last digit that is none */
-    int64_t behind_point = 0;
+    int64_t fraction_digits = 0;
     bool is_fraction = false;
     for (; p < end && *p != 'e' && *p != 'E'; p++) {
         if (*p == '.') {
             is_fraction = true;
             continue;
         }
-        behind_point += is_fraction;
+        fraction_digits += is_fraction;
         if (*p == '0') {
             zeros++;
             continue;
@@ -110,7 +110,7 @@ read_decimal(struct slice text)
             d.digits += (uint64_t)(*p - '0');
         }
     }
-    d.exponent = read_exponent(p < end ? p + 1 : end, end) - behind_point + zeros;
+    d.exponent = read_exponent(p < end ? p + 1 : end, end) - fraction_digits + zeros;
     return d;
 }
 

@@ -82,7 +82,7 @@
 #define LIMIT_PENDING_PER_ADDRESS 12000
 
 /* Core. */
-/* An entry takes no more records. RLOG_TRAILING_ENTRIES such entries stay behind each
+/* An entry takes no more records. RLOG_TRAILING_ENTRIES such entries are kept with each
  * snapshot, so this is part of what bounds the disk. */
 #define LIMIT_SWEEP_MESSAGES    10000 /* looked at for one record */
 #define LIMIT_ENTRY_CLOSE_BYTES (256u << 10)

@@ -281,7 +281,7 @@ read_command(struct broker *b, struct client *c, struct request *r)
                                    : admin_read_list(b, part, r);
 }
 
-/* It leaves like a reply, so behind those before it, and the node runs it on its way. */
+/* It leaves like a reply, so after those before it, and the node runs it on its way. */
 static void
 pass_to_node(struct broker *b, struct client *c, struct request *r)
 {

@@ -80,7 +80,7 @@ void broker_set_quiet(struct broker *b, bool is_quiet);
 /* Monotonic ms of the next thing to do; UINT64_MAX when there is none. */
 uint64_t broker_deadline(const struct broker *b);
 /* A request or signal from a network thread; takes it. The PARCEL_CLOSED of a gateway comes
- * back, behind all else for that client. */
+ * back, after all else for that client. */
 void broker_handle(struct broker *b, struct parcel *parcel);
 /* The answer to broker_take_verify(). */
 void broker_verified(struct broker *b, uint64_t conn, bool is_good);

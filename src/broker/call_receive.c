@@ -84,7 +84,7 @@ show(struct broker *b, const struct queue *q, struct call *call)
     return batch_barrier(b);
 }
 
-/* SQS has neither a peek nor pages, so each call goes on behind the last, in a circle. */
+/* SQS has neither a peek nor pages, so each call goes on after the last, in a circle. */
 static uint64_t
 browse(struct broker *b, const struct queue *q, struct call *call)
 {

@@ -6,7 +6,7 @@
 #include "broker/publish.h"
 #include "queue/dedup.h"
 
-/* The messages of a call share one entry with its receipt, behind what is in there already. */
+/* The messages of a call share one entry with its receipt, after what is in there already. */
 #define SEND_MOST_BYTES (LIMIT_ENTRY_BYTES - 4 * LIMIT_ENTRY_CLOSE_BYTES)
 
 /* What the call left to the queue. */

@@ -236,7 +236,7 @@ give_next(struct broker *b, struct part *part, struct message *m)
     part->is_polls_turn = true;
     struct seat *seat = CONTAINER_OF(room, struct seat, in_room);
     if (seat->session->is_link && part->room.count > 1) {
-        tree_remove(&part->room, room); /* seat_update() puts it behind the others */
+        tree_remove(&part->room, room); /* seat_update() puts it after the others */
         seat->turn = ++part->turns;
     }
     if (seat->is_taking)

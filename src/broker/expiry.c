@@ -55,7 +55,7 @@ before_ms(const struct broker *b, const struct queue *q, enum setting_id retenti
 
 /* Ids are in the order in which messages were accepted, so those past the retention are the
  * first ones, and one record sweeps them. One that a redrive has renewed ends that row:
- * it and those behind it go one by one. n may be NULL. */
+ * it and those after it go one by one. n may be NULL. */
 static bool
 is_for_sweep(const struct tree_node *n, uint64_t accepted_before_ms)
 {
@@ -149,7 +149,7 @@ expire_dead(struct broker *b, struct part *part)
     return is_done;
 }
 
-/* --- One by one: a message's own time to live, and retention behind a redrive --- */
+/* --- One by one: a message's own time to live, and retention after a redrive --- */
 
 void
 expiry_remove(struct broker *b, struct part *part, struct message *m)

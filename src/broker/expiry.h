@@ -14,7 +14,7 @@ void expiry_schedule(struct broker *b, struct part *part);
 void expiry_step(struct broker *b, struct part *part);
 /* There are expired messages that are not swept yet: until then nothing is given. */
 bool expiry_is_due(const struct broker *b, const struct part *part);
-/* The next step comes at once, and what waits is handed out behind it. */
+/* The next step comes at once, and what waits is handed out after it. */
 void expiry_hurry(struct broker *b, struct part *part);
 /* Its time is over (message_is_expired()): it goes. */
 void expiry_remove(struct broker *b, struct part *part, struct message *m);

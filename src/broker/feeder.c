@@ -233,7 +233,7 @@ struct step {
     struct cursor cursor;
     struct bytes messages;
     uint32_t count;
-    bool is_past; /* it has come to a message behind the run's range */
+    bool is_past; /* it has come to a message beyond the run's range */
 };
 
 /* An id is in a queue once. To pass over the message would leave a gap in its key, and to
@@ -400,7 +400,7 @@ feeder_waits_for(const struct broker *b, const struct feeder *f)
 }
 
 /* The cursor itself; or, when the archive no longer has what comes next, the first place
- * behind that. */
+ * after that. */
 static struct cursor
 next_kept(const struct topic *t, struct cursor cursor)
 {

@@ -35,7 +35,7 @@ struct reading {
     bool is_taken;
     bool is_answered;
     struct blob *bytes; /* the answer */
-    struct bytes tail;  /* what was published right behind them since */
+    struct bytes tail;  /* what was published right after them since */
 };
 
 struct feed_result {

@@ -168,7 +168,7 @@ lease_extend(struct broker *b, struct message *m, uint64_t secs, bool is_renewed
     return set_lease(b, m, RECORD_EXTEND, &lease);
 }
 
-/* Of durability 0: no record says so. Their orders are behind those of the record. */
+/* Of durability 0: no record says so. Their orders are after those of the record. */
 static void
 expire_volatile(struct broker *b,
                 struct queue *q,

@@ -29,7 +29,7 @@ void returns_end(struct queue *q, const struct returning *how);
 void return_unseen(struct broker *b, struct message *m, uint64_t order);
 /* The same, but it waits where it waited before. Gives what that rests on. */
 uint64_t return_to_place(struct broker *b, struct message *m);
-/* Its holder gives it back: it waits behind the others, from ready_ms on (0: after the
+/* Its holder gives it back: it waits last in the line, from ready_ms on (0: after the
  * queue's retry delay). Gives the same. m may be gone then. The caller dispatches. */
 uint64_t return_released(struct broker *b, struct message *m, uint64_t ready_ms);
 

@@ -4,7 +4,7 @@
  * with these differences:
  *
  *   - It is given messages while it has credit, and settling gives it none back.
- *   - Links take turns, behind the sessions that have room.
+ *   - Links take turns, after the sessions that have room.
  *   - It is never resumed. When it detaches, its connection ends, or it is not attached
  *     to the next leader, all that it holds goes back.
  *   - One that is taking holds nothing: a message is gone before it leaves. Until it is

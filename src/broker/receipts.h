@@ -7,7 +7,7 @@
  *   receipts_begin() ── first record ──► tied ── its answer is posted ──► receipts_end()
  *
  * While a request is tied its batch does not close. An answer that needed no record (a
- * refusal, durability 0) gets no receipt by itself. But it must not be asked again behind a
+ * refusal, durability 0) gets no receipt by itself. But it must not be asked again after a
  * later request of its client that has one, so it is kept with the client, and written
  * before the next receipt unless the gateway has it by then. Long readings are not: their
  * client is closed instead.

@@ -166,7 +166,7 @@ check_room(const struct broker *b, const struct message *m, const struct queue *
 }
 
 /* Every step is synced: whether it has a message of durability 2 is not known when its
- * batch is begun. Consumers are served in the next turn, behind the step's record. */
+ * batch is begun. Consumers are served in the next turn, after the step's record. */
 static void
 move(struct broker *b, struct message *m, struct queue *to, struct step *step)
 {

@@ -328,7 +328,7 @@ run_race(struct race *r, uint64_t deadline_ms)
     return status;
 }
 
-/* Puts the address of that number first; the others keep their order behind it. */
+/* Puts the address of that number first; the others keep their order after it. */
 static void
 rotate(struct race *r, size_t turn)
 {

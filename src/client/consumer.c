@@ -3,7 +3,7 @@
  * verdicts. held.h has the messages in between.
  *
  * To finish, it lowers its capacity to 1, so that nothing more comes, handles what it
- * has, and sends the logout right behind the last verdict. */
+ * has, and sends the logout right after the last verdict. */
 #include "base/now.h"
 #include "client/held.h"
 #include "client/link.h"
@@ -80,7 +80,7 @@ take_no_more(struct consumer *c)
     holding_forget_all(&c->holding, HELD_WAITING);
 }
 
-/* Less as the end nears: a message that is taken and not handled goes back behind all
+/* Less as the end nears: a message that is taken and not handled goes back after all
  * the others. A session has room for one at least. */
 static uint64_t
 wanted_capacity(const struct consumer *c)
@@ -164,7 +164,7 @@ take_login_cb(struct link *l, const struct fields *answer)
     c->busy_ms = now_monotonic_ms();
     c->is_catching_up = c->holding.count[HELD_JUDGED] > 0;
     if (c->is_catching_up)
-        send_capacity(c); /* its answer comes behind the messages */
+        send_capacity(c); /* its answer comes after the messages */
 }
 
 static void

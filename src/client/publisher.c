@@ -168,7 +168,7 @@ is_too_old(const struct publisher *p, const struct publish *x, uint64_t now_ms)
     return x->has_dedupid && now_ms - x->first_sent_ms > window_ms / 10 * 9;
 }
 
-/* Nothing goes behind a request that may be too long: then the end of the connection
+/* Nothing goes after a request that may be too long: then the end of the connection
  * shows the limit, and a run of such messages does not cost a connection each. */
 static bool
 is_trying_size(const struct publisher *p)

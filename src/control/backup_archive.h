@@ -1,4 +1,4 @@
-/* The archives in a backup: a part of its own behind the backup's end, with the segments
+/* The archives in a backup: a part of its own after the backup's end, with the segments
  * as the node had them a moment after its snapshot (bytes: man/holdfast-files.5). */
 #ifndef HF_CONTROL_BACKUP_ARCHIVE_H
 #define HF_CONTROL_BACKUP_ARCHIVE_H

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #define HEAD_MAGIC      "HFBACKUP"
-#define NAME_BEGIN      64 /* of a queue's name; the rest stands behind the version */
+#define NAME_BEGIN      64 /* of a queue's name; the rest stands after the version */
 #define END_MAGIC       "HFBACKND"
 #define MAGIC_BYTES     8
 #define FILE_VERSION    1

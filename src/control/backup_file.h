@@ -25,7 +25,7 @@ struct backup_info {
     uint64_t time_ms; /* when it was taken, by that node's clock */
     uint64_t image_bytes;
     uint32_t image_crc;
-    bool has_archives;                  /* behind its end (backup_archive.h) */
+    bool has_archives;                  /* after its end (backup_archive.h) */
     char queue[BACKUP_QUEUE_BYTES];     /* "": all queues */
     char version[BACKUP_VERSION_BYTES]; /* of the program that wrote it */
 };

@@ -322,9 +322,9 @@ channel_peek(struct channel *ch,
     const struct arrival_frame *a = arrival_of(list_first(&ch->arrivals));
     if (a == NULL)
         return ST_AGAIN;
-    ch->behind = a->reader;
+    ch->past_peek = a->reader;
     *ret_head = &a->head;
-    return item_next(&ch->behind, ret_item) ? ST_OK : ST_INVALID;
+    return item_next(&ch->past_peek, ret_item) ? ST_OK : ST_INVALID;
 }
 
 void
@@ -332,7 +332,7 @@ channel_take(struct channel *ch)
 {
     struct arrival_frame *a = arrival_of(list_first(&ch->arrivals));
     assert(a != NULL && ch->taken < ch->received);
-    a->reader = ch->behind;
+    a->reader = ch->past_peek;
     ch->taken++;
     if (--a->head.count > 0)
         return;

@@ -10,7 +10,7 @@
  * which there is one each beat; who finds a gap asks for the rest again, and the sender goes
  * back and begins a new round. Each gap is answered once, for the question names its round.
  * At most LIMIT_CHANNEL_BYTES and one frame are sent and not taken: that bounds what waits at
- * the other end, and what a frame of Raft waits behind. Pure. */
+ * the other end, and what a frame of Raft waits for. Pure. */
 #ifndef HF_GATEWAY_CHANNEL_H
 #define HF_GATEWAY_CHANNEL_H
 
@@ -39,7 +39,7 @@ struct channel {
     uint64_t acked, sent, put;
     uint64_t round;
     struct {
-        uint64_t end; /* the item behind a frame */
+        uint64_t end; /* the item after a frame */
         size_t size_bytes;
     } marks[CHANNEL_MARKS]; /* of frames that are not taken, oldest first */
     size_t mark_count;
@@ -51,7 +51,7 @@ struct channel {
     struct bytes frame;
 
     struct list arrivals;
-    struct item_reader behind; /* the item that channel_peek() gave */
+    struct item_reader past_peek; /* after the item that channel_peek() gave */
     uint64_t taken, received;
     size_t untold_bytes; /* taken, and the sender does not know */
     size_t untold_frames;
@@ -95,7 +95,7 @@ enum status channel_peek(struct channel *ch,
                          const struct gateway_head **ret_head) MUST_USE;
 /* That item is done with. */
 void channel_take(struct channel *ch);
-/* That item and all behind it are to come again, with the bodies of their messages. */
+/* That item and all after it are to come again, with the bodies of their messages. */
 void channel_ask_for_bodies(struct channel *ch);
 
 #endif

@@ -1,4 +1,4 @@
-/* Frames: the head stands behind the payload, which is written before its count is known. */
+/* Frames: the head stands after the payload, which is written before its count is known. */
 #include "gateway/frame.h"
 
 #include "parcel/codec.h"

@@ -24,7 +24,7 @@ struct sentences {
 void
 sentences_init(struct sentences *s, enum problem_kind kind, const struct subject *of);
 void sentences_fini(struct sentences *s);
-/* For a terminal, behind the label: for how long it has been so, then a line for each. */
+/* For a terminal, after the label: for how long it has been so, then a line for each. */
 void sentences_print(const struct sentences *s, uint64_t age_ms, struct bytes *out);
 
 #endif

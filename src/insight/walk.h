@@ -11,7 +11,7 @@ struct walk {
     bool is_backward;
 };
 
-/* The oldest first. after: behind this id; NULL: all. */
+/* The oldest first. after: the id before the first; NULL: all. */
 struct walk walk_living(const struct queue *q, const struct uuid *after);
 struct walk
 walk_dead(const struct state *s, const struct queue *q, const struct uuid *after);

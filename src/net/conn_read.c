@@ -1,7 +1,7 @@
 /* Connection: its input.
  *
  * What TLS gives goes into the worker's one buffer, and the protocol works on it there.
- * What it does not take stays in c->rest, and comes again with more behind it. When too
+ * What it does not take stays in c->rest, and comes again with more after it. When too
  * much is unanswered or unsent the client has to wait: the socket is left alone, and
  * the kernel's window closes.
  *
@@ -66,7 +66,7 @@ feed(struct conn *c, uint8_t *data, size_t size)
     return at;
 }
 
-/* data: what was read now; it may be changed. It comes behind what was left before. */
+/* data: what was read now; it may be changed. It comes after what was left before. */
 static void
 take(struct conn *c, uint8_t *data, size_t size)
 {

@@ -57,7 +57,7 @@ count_sent(struct conn *c)
 }
 
 /* A client that sends and closes without reading makes our answers fail. What it sent is
- * still taken, and reading finds the end behind it; unless it would have to wait for its
+ * still taken, and reading finds the end after it; unless it would have to wait for its
  * output to be read. */
 static void
 fail(struct conn *c)

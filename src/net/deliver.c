@@ -4,7 +4,7 @@
  * the turn, however many parcels came for it.
  *
  * While a socket takes nothing, messages stay parcels (the connection's backlog), and
- * so does all that comes behind them: a parcel refers to the body that all subscribers
+ * so does all that comes after them: a parcel refers to the body that all subscribers
  * share, output is a copy.
  *
  * Long messages wait there too when the thread has written TURN_MOST_BYTES in this
@@ -174,7 +174,7 @@ take_off(struct conn *c)
     return parcel;
 }
 
-/* Any one message may be longer, if nothing waits behind it. */
+/* Any one message may be longer, if nothing waits after it. */
 static bool
 is_too_much(const struct conn *c)
 {

@@ -9,7 +9,7 @@
  * holds more than one reading (WORKER_BUFFER_BYTES, under LIMIT_RELAY_BUFFER_BYTES),
  * and most relays have none.
  *
- * The end of a stream is passed on behind the last byte (shutdown), so a client that
+ * The end of a stream is passed on after the last byte (shutdown), so a client that
  * has closed its side can still get its answer. An error on either side closes both,
  * and what is half closed has LAST_MS to end. A leader that has ended its stream takes
  * nothing any more, so its socket is closed at once; the client's stays for that time,

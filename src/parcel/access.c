@@ -196,7 +196,7 @@ parse_rule(struct slice text, struct access_rule *rule)
     do {
         uint8_t right = right_of(next_piece(&text, ','));
         if (right == 0 || is_cut)
-            return "behind a rule's : come rights with commas between them: publish, "
+            return "after a rule's : come rights with commas between them: publish, "
                    "consume, inspect, manage, admin";
         rule->rights |= right;
     } while (text.size > 0);

@@ -152,7 +152,7 @@ struct call {
     uint8_t target_size; /* dead-letters-to ("" takes it off); MOVE_START: where to */
     char target[CALL_NAME_BYTES];
 
-    /* LIST, SOURCES: names with this beginning, behind that one. */
+    /* LIST, SOURCES: names with this beginning, after that one. */
     uint8_t prefix_size;
     uint8_t after_size;
     char prefix[CALL_NAME_BYTES];

@@ -5,7 +5,7 @@
  *   1      1    bytes of the fields; 4 when it is long
  *   ...    ...  fields: item_up.c for what goes to the leader, item_down.c for what comes
  *
- * ITEM_CLIENT has a client's number, and the items behind it are that client's. The fields
+ * ITEM_CLIENT has a client's number, and the items after it are that client's. The fields
  * of a request, of a call and of their answers begin with the 4 bytes of parcel.number.
  * An answer is not the whole parcel: the node that asked has kept that, and the answer is
  * read into it. Both ends know the same fields by the cluster's level. Pure. */

@@ -16,15 +16,15 @@ code_publish(struct codec *c, struct publish_fields *p)
     CODE_UP_TO(c, p->kind_size, LIMIT_KIND_BYTES);
     CODE(c, p->path_size);
     CODE(c, p->has_bad_labels);
-    size_t behind = (size_t)p->dedup_size + p->kind_size + p->path_size;
+    size_t extra = (size_t)p->dedup_size + p->kind_size + p->path_size;
     size_t size =
         code_number(c, p->body == NULL ? 0 : p->body->size, reader_left(&c->in));
     if (codec_reads(c)) {
-        p->body = blob_new(size + behind);
+        p->body = blob_new(size + extra);
         p->body->size = (uint32_t)size;
         c->in.bad |= size < (size_t)p->fields.key_size + p->fields.attributes_size;
     }
-    code_bytes(c, p->body->data, size + behind);
+    code_bytes(c, p->body->data, size + extra);
 }
 
 static void
@@ -219,7 +219,7 @@ code_about_queues(struct codec *c, struct call *call)
     CODE_ID(c, call->run);
 }
 
-/* Behind its verb and its count of entries. */
+/* After its verb and its count of entries. */
 static void
 code_call(struct codec *c, struct call *call)
 {
@@ -247,7 +247,7 @@ code_call(struct codec *c, struct call *call)
 
 /* --- Attaches and signals --- */
 
-/* Behind its count of messages. */
+/* After its count of messages. */
 static void
 code_attach(struct codec *c, struct attach *a)
 {

@@ -129,14 +129,14 @@ struct publish_parts {
 bool publish_set_parts(struct publish_fields *publish,
                        const struct publish_parts *parts) MUST_USE;
 
-/* Its dedupid, or empty. It lies behind the blob's size, for no message keeps it. */
+/* Its dedupid, or empty. It lies beyond the blob's size, for no message keeps it. */
 static inline struct slice
 publish_dedup(const struct publish_fields *publish)
 {
     return slice_of(publish->body->data + publish->body->size, publish->dedup_size);
 }
 
-/* They lie behind the dedupid. */
+/* They lie after the dedupid. */
 static inline struct labels
 publish_labels(const struct publish_fields *publish)
 {
@@ -149,7 +149,7 @@ publish_labels(const struct publish_fields *publish)
 enum outcome {
     OUTCOME_REJECT, /* a dead letter, or gone: on-reject */
     OUTCOME_ACK,
-    OUTCOME_RELEASE, /* it waits again, behind the others */
+    OUTCOME_RELEASE, /* it waits again, after the others */
     OUTCOME_UNSEEN,  /* its door could not send it: it waits again as if never given */
 };
 
@@ -256,7 +256,7 @@ struct admin_fields {
 #define LOGIN_SOURCE_BYTES 9
 
 /* A link is a client that names its queue and has no password: its door has checked
- * what it may do. Its requests need not wait for the login's reply; those behind a
+ * what it may do. Its requests need not wait for the login's reply; those after a
  * refusal get FAILURE_NO_QUEUE. broker/link.h says how it is given messages. */
 struct link_fields {
     uint8_t name_size; /* 0: this is no link */

@@ -312,7 +312,7 @@ apply_in_queue(struct state *s,
     }
 }
 
-/* Whether what was passed on is still good behind this record: it is more of it, or
+/* Whether what was passed on is still good after this record: it is more of it, or
  * the EPOCH that it is for. Any other says that the leader went on, or that another
  * node took over. */
 static bool

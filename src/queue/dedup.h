@@ -57,7 +57,7 @@ struct dedup *
 dedup_new(struct slice dedup, const struct uuid *id, uint64_t received_ms);
 void dedup_place(struct state *s, struct queue *q, struct dedup *d);
 void dedup_unplace(struct state *s, struct queue *q, struct dedup *d);
-/* The first one behind that id; NULL id: the first of all. */
+/* The first one after that id; NULL id: the first of all. */
 struct dedup *dedup_next(const struct queue *q, const struct uuid *after);
 uint64_t digest_dedup(const struct queue *q, const struct dedup *d);
 void image_dedup_put(struct bytes *out, const struct queue *q, const struct dedup *d);

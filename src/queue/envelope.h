@@ -1,5 +1,5 @@
 /* Envelope: what a message of a topic has beside the fields of every message. It stands
- * behind the attributes, wherever those are.
+ * after the attributes, wherever those are.
  *
  *   offset size
  *   0      8    sequence number

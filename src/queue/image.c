@@ -337,7 +337,7 @@ find_next(const struct image *image)
     return message_ids_lower(ids, &image->last_id, true);
 }
 
-/* The next tree, and behind the last one the trailer. */
+/* The next tree, and after the last one the trailer. */
 static void
 turn_over(struct image *image)
 {

@@ -34,12 +34,12 @@ enum image_frame {
     IMAGE_ACCESS = 10,
     IMAGE_DEDUP = 11,
     IMAGE_RUN = 12,
-    IMAGE_TOPIC = 13, /* these three (level 7) right behind their queue */
+    IMAGE_TOPIC = 13, /* these three (level 7) right after their queue */
     IMAGE_SEGMENT = 14,
     IMAGE_SUBSCRIPTION = 15,
     IMAGE_COPY = 16,    /* a message whose fields and blob an earlier one has */
-    IMAGE_EVENT = 18,   /* behind the access keys */
-    IMAGE_NOTICED = 19, /* behind the kept logins */
+    IMAGE_EVENT = 18,   /* after the access keys */
+    IMAGE_NOTICED = 19, /* after the kept logins */
 };
 
 struct image_counts {

@@ -13,7 +13,7 @@
 
 #include <assert.h>
 
-/* Behind LATE_FIELDS come blocks, which are written where they are not empty: the value
+/* After LATE_FIELDS come blocks, which are written where they are not empty: the value
  * is the size of the bytes that follow it. */
 #define LATE_BLOCKS     128
 #define LATE_ATTRIBUTES 128

@@ -156,7 +156,7 @@ enum status image_message_get(struct reader *r,
                               struct image_message *ret_rest) MUST_USE;
 
 /* What is known of a message's deliveries, beside how many there were: a frame of its
- * own behind it, of those that have any of it. */
+ * own after it, of those that have any of it. */
 bool message_was_given(const struct message *m);
 void image_given_put(struct bytes *out, const struct message *m);
 void image_given_get(struct reader *r, uint32_t level, struct message *m);

@@ -1,7 +1,7 @@
 /* Records, encoding: what the leader writes into an entry.
  *
  * The leader made every value itself, so bounds are asserted here and checked in
- * record_decode.c. A record's size is filled in behind its fields. The byte tables are
+ * record_decode.c. A record's size is filled in after its fields. The byte tables are
  * in man/holdfast-files.5; a change here is a new RECORD_VERSION. */
 #include "queue/record.h"
 

@@ -113,7 +113,7 @@ enum status entry_open(struct entry_reader *r, struct slice entry) MUST_USE;
  * ST_VERSION for what cannot be read. ret_record borrows from the entry. */
 enum status entry_next(struct entry_reader *r, struct record *ret_record) MUST_USE;
 /* The next record of that type, of an entry that is known to be good, without decoding those
- * before it: all that is behind its size. False: there is none. */
+ * before it: all that is after its size. False: there is none. */
 bool entry_next_of(struct entry_reader *r,
                    enum record_type type,
                    struct slice *ret_fields) MUST_USE;

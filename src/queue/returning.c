@@ -1,6 +1,6 @@
 /* Returning: what becomes of a message that somebody had and did not finish.
  *
- *   held, leased ──► waiting again, behind the others, after the retry delay
+ *   held, leased ──► waiting again, last in the line, after the retry delay
  *        │
  *        │ given max-deliveries times, or rejected
  *        ▼

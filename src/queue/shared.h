@@ -1,7 +1,7 @@
 /* Shared blobs: the copies of a topic's message, one in each subscription, have one blob.
  *
  * Each queue counts all its bytes against its own limit. The node counts them once, and
- * an image has them once. What that takes lies behind the blob's size, where only the
+ * an image has them once. What that takes lies beyond the blob's size, where only the
  * core thread looks. A message has such a blob exactly when it has an envelope. For
  * src/queue alone. */
 #ifndef HF_QUEUE_SHARED_H

@@ -121,7 +121,7 @@ struct queue *queue_dead_target(const struct state *s, const struct queue *q);
 uint64_t queue_dead_letters(const struct state *s, const struct queue *q);
 /* Whether any queue's dead letters come here. O(queues). */
 bool queue_is_dead_target(const struct state *s, const struct queue *q);
-/* In the order of their names: the first one from that name on (strictly: behind it),
+/* In the order of their names: the first one from that name on (strictly: after it),
  * and the one after a queue. */
 struct queue *state_queue_from(const struct state *s, struct slice name, bool strictly);
 struct queue *state_queue_next(const struct queue *q);

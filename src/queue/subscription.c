@@ -10,7 +10,7 @@
 
 #include <assert.h>
 
-/* The first kind of a list; *kinds becomes the rest, or NULL behind the last one. */
+/* The first kind of a list; *kinds becomes the rest, or NULL after the last one. */
 static struct slice
 take_kind(const char **kinds)
 {

@@ -2,7 +2,7 @@
  *
  *          it is full, or paused
  *   live ─────────────────────────► behind ──┐ FEED: messages from the archive,
- *     ▲                               │  ▲───┘ and the cursor behind them
+ *     ▲                               │  ▲───┘ and the cursor after them
  *     └───────────────────────────────┘
  *       the cursor has reached the topic's end
  *

@@ -22,7 +22,7 @@ end_of(const struct archive_segment *segment)
     return segment->start.position + segment->size_bytes;
 }
 
-/* The first one that ends behind the position and at the time or later; or NULL. */
+/* The first one that ends after the position and at the time or later; or NULL. */
 static const struct archive_segment *
 search(const struct topic *t, uint64_t position, uint64_t from_ms)
 {

@@ -19,7 +19,7 @@ struct message *waiting_ready(const struct queue *q, uint64_t now_ms);
  * yet): of an ordered key they may have the next one too. */
 struct message *
 waiting_ready_beside(const struct queue *q, const struct message *m, uint64_t now_ms);
-/* All whose time has come, whatever their keys allow: the one behind `after`, or (NULL)
+/* All whose time has come, whatever their keys allow: the one that follows `after`, or (NULL)
  * the first. */
 struct message *
 waiting_ripe(const struct queue *q, const struct message *after, uint64_t now_ms);

@@ -31,7 +31,7 @@ post_write(struct archiving *a)
     a->worker.post(a->worker.ctx, job);
 }
 
-/* Every job comes behind all that was applied before it. */
+/* Every job comes after all that was applied before it. */
 static void
 post(struct archiving *a, struct archive_job *job)
 {

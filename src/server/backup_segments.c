@@ -119,7 +119,7 @@ find(const struct loaded *l, const struct queue *q, uint32_t index)
                                 compare_cb);
 }
 
-/* An archive has no gaps: it begins behind the newest segment that is not there. */
+/* An archive has no gaps: it begins after the newest segment that is not there. */
 static uint32_t
 first_carried(const struct loaded *l, const struct queue *q)
 {

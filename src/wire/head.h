@@ -23,7 +23,7 @@ bool head_list_has(struct slice list, const char *word);
 /* Host's value = name [ ":" port ] or "[" IPv6 "]" [ ":" port ]; the name goes out. */
 bool head_split_host(struct slice value, struct slice *ret_name);
 /* Can data not be the begin of any HTTP request? A method, then a blank; no NUL, and LF
- * only behind CR. */
+ * only after CR. */
 bool head_is_hopeless(struct slice data);
 
 #endif

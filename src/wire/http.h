@@ -13,7 +13,7 @@ enum http_outcome {
 
 struct http_upgrade {
     struct slice host;   /* Host without port, as written; borrowed from the input */
-    struct slice path;   /* behind its first slash, as written; mostly empty */
+    struct slice path;   /* after its first slash, as written; mostly empty */
     struct slice key;    /* Sec-WebSocket-Key */
     struct slice origin; /* empty when there is none */
     bool has_deflate;    /* an offer of permessage-deflate that we can take */

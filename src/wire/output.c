@@ -156,7 +156,7 @@ give_away(struct output *o)
     bytes_fini(&o->data);
 }
 
-/* Moves the rest down when at least half of the buffer is behind it, and gives back
+/* Moves the rest down when at least half of the buffer is sent, and gives back
  * what one long reply took. */
 static void
 move_down(struct output *o)

@@ -4,7 +4,7 @@
  *   # TYPE name counter
  *   name{label="value"} 1
  *
- * All samples of a family stand together, behind its head: prom_family() first, then
+ * All samples of a family stand together, after its head: prom_family() first, then
  * each sample from prom_begin() to the call that ends it. */
 #ifndef HF_WIRE_PROMETHEUS_H
 #define HF_WIRE_PROMETHEUS_H

@@ -48,7 +48,7 @@ struct protocol {
     void (*close)(struct stream *s);
 
     /* Bytes came; they may be changed in place. Returns how many it took. The rest
-     * comes again, with more behind it. So it leaves what is not whole, unless it keeps
+     * comes again, with more after it. So it leaves what is not whole, unless it keeps
      * that itself, and must end who would send too much of it; and it stops when
      * stream_may_ask() is false: then the client has to wait. */
     size_t (*take)(struct stream *s, uint8_t *data, size_t size);

@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 /* Each stretch of a file starts on its way to the disk when it is full, so that a sync
- * finds little to do, and the log's syncs wait behind little. The stretches before it
+ * finds little to do, and the log's syncs wait for little. The stretches before it
  * leave the page cache: they are seldom read, and their pages serve the next writes. */
 #define WRITE_BACK_BYTES (2u << 20)
 /* From here on the page cache costs more processor time than waiting for the disk does. */
@@ -106,7 +106,7 @@ read_file(void *ctx,
     return n == 0 ? ST_NOTFOUND : st;
 }
 
-/* XFS keeps as much room again behind a file that grows, for minutes, unless it is told
+/* XFS keeps as much room again after a file that grows, for minutes, unless it is told
  * where the end is. The archives would be dropped for that room. */
 static bool
 free_beyond_end(int fd)

@@ -138,7 +138,7 @@ func (c *consumer) serve(capacity any) error {
 		c.toRepeat[d.ID] = d
 	}
 	if c.unconfirmed = nil; len(c.toRepeat) > 0 {
-		c.send(c.abort, toJSON(map[string]any{"capacity": capacity})) // its reply comes behind the replay
+		c.send(c.abort, toJSON(map[string]any{"capacity": capacity})) // its reply comes after the replay
 	}
 	for stop, isLoggedOut := c.stop.Done(), false; c.abort.Err() == nil; {
 		if stop == nil && !isLoggedOut && len(c.inHand) == len(c.unconfirmed) {

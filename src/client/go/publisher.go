@@ -135,7 +135,7 @@ func (q *Queue) publishOn(c *connection, unsent []*publish) (sent []*publish) {
 	defer c.end()
 	for fitted := alwaysFits; q.closed.Err() == nil; {
 		// The server closes the connection over an oversize message without saying which one it was. So nothing
-		// is sent behind a message that is longer than any that has fitted, until it is answered.
+		// is sent after a message that is longer than any that has fitted, until it is answered.
 		isOnTrial := len(sent) > 0 && len(sent[len(sent)-1].text) > fitted
 		if len(unsent) > 0 && !isOnTrial && len(sent) < cap(c.frames) {
 			if unsent[0].maySend(q.options.DedupWindow) {

@@ -82,7 +82,7 @@ export class Consumer {
     this.#connection = connection;
     this.#session = { id: reply.sessionid, hasReceived: this.#session !== undefined };
     connection.onPush = (frame) => frame.body !== undefined && this.#deliver(decode(frame));
-    // The reply comes behind the replay. And stop() may have come during the login.
+    // The reply comes after the replay. And stop() may have come during the login.
     this.#isCatchingUp = this.#isStopping || [...this.#inHand.values()].some((entry) => entry.answer);
     if (this.#isCatchingUp) connection.request(`{"capacity":${this.login().capacity}}`, () => this.#caughtUp());
   }

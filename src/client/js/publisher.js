@@ -36,7 +36,7 @@ export class Publisher {
   #sent = new Set();
   #roomWaiters = [];
   // The server closes the connection over an oversize message without saying which one it was. So nothing
-  // is sent behind a message that is longer than any that has fitted, until it is answered.
+  // is sent after a message that is longer than any that has fitted, until it is answered.
   #fittedSize = ALWAYS_FITS;
   #onTrial;
 

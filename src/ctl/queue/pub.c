@@ -1,5 +1,5 @@
 /* pub: one message, or a line each of standard input, by hand or from a script. Each is
- * confirmed before the next is sent, so that nothing behind a line that failed is stored. */
+ * confirmed before the next is sent, so that nothing after a line that failed is stored. */
 #include "base/text.h"
 #include "client/message.h"
 #include "client/publisher.h"

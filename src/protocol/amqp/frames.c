@@ -5,7 +5,7 @@
  *   4      1    where the performative begins, in words of 4 bytes
  *   5      1    type: 0 AMQP, 1 SASL
  *   6      2    channel
- *   8      ...  the performative, a described list; behind a transfer its payload
+ *   8      ...  the performative, a described list; after a transfer its payload
  *
  * All that is written here fits AMQP_LEAST_FRAME_BYTES. */
 #include "protocol/amqp/inside.h"

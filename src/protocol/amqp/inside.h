@@ -153,7 +153,7 @@ struct amqp {
     struct list due;   /* sessions that may have something to send */
     bool is_due;       /* at the end of this turn */
     bool is_leaving;   /* a detach, end or close waits to be taken */
-    uint32_t leavings; /* so many of these have waited, one behind the other */
+    uint32_t leavings; /* so many of these have waited, one after the other */
     /* Not 0: a disposition is not done, and comes again. Its session's next_delivery when
      * it first came. */
     uint64_t settling_end;
@@ -202,7 +202,7 @@ struct amqp_error amqp_check_right(const struct amqp *a, struct amqp_link *link)
 
 /* --- producer.c --- */
 
-/* f: the transfer's fields behind the handle. */
+/* f: the transfer's fields after the handle. */
 void amqp_on_transfer(struct amqp *a,
                       struct amqp_link *link,
                       struct amqp_fields *f,
@@ -294,7 +294,7 @@ struct amqp_frame amqp_frame_begin(struct amqp *a,
                                    const struct amqp_session *session,
                                    uint8_t performative);
 void amqp_frame_end(const struct amqp_frame *frame, uint32_t fields);
-/* A payload was written behind its end. */
+/* A payload was written after its end. */
 void amqp_frame_extend(const struct amqp_frame *frame);
 
 void amqp_say_open(struct amqp *a);

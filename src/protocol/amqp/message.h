@@ -33,7 +33,7 @@ amqp_message_needs_copy(const struct delivery *d)
 
 /* Gives such a delivery the BODY_AMQP that is to be sent. False: no memory. */
 bool amqp_message_convert(struct delivery *d) MUST_USE;
-/* Of BODY_AMQP: its header, and all behind it, borrowed from the delivery. */
+/* Of BODY_AMQP: its header, and all after it, borrowed from the delivery. */
 struct slice amqp_message_split(const struct delivery *d,
                                 struct amqp_header *ret_header);
 /* deliveries: with this one. */

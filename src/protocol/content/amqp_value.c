@@ -29,7 +29,7 @@ static const uint8_t types[256] = {
 #define FIRST_COUNTED  0xc0
 
 static inline struct slice
-behind(struct slice s, size_t size)
+after(struct slice s, size_t size)
 {
     return slice_of(s.data + size, s.size - size);
 }
@@ -59,19 +59,19 @@ read_primitive(struct slice *rest, struct amqp_value *v)
     v->number = code == CODE_TRUE
                     ? 1
                     : get_big_endian(v->data.data, width, v->type == AMQP_SIGNED);
-    *rest = behind(*rest, 1 + width);
+    *rest = after(*rest, 1 + width);
     if (code < FIRST_SIZED)
         return true;
     if (v->number > rest->size)
         return false;
     v->data = slice_of(rest->data, (size_t)v->number);
-    *rest = behind(*rest, v->data.size);
+    *rest = after(*rest, v->data.size);
     if (code < FIRST_COUNTED)
         return true;
     if (v->data.size < width)
         return false;
     v->number = get_big_endian(v->data.data, width, false);
-    v->data = behind(v->data, width);
+    v->data = after(v->data, width);
     /* An item takes a byte at least, but in an array. */
     return v->type == AMQP_OTHER ||
            (v->number <= v->data.size && (v->type == AMQP_LIST || v->number % 2 == 0));
@@ -105,7 +105,7 @@ amqp_read(struct slice *rest, struct amqp_value *ret_value)
     size_t descriptors = 0;
     ret_value->descriptor = AMQP_UNDESCRIBED;
     while (in.size > 0 && in.data[0] == CODE_DESCRIBED) {
-        in = behind(in, 1);
+        in = after(in, 1);
         if (!read_primitive(&in, ret_value))
             return false;
         if (descriptors++ == 0)

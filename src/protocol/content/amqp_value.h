@@ -70,7 +70,7 @@ struct amqp_value {
     enum amqp_type type;
     uint8_t descriptor;
     uint64_t number;    /* the bits of a number; the count of a list or map */
-    struct slice data;  /* behind constructor, size and count */
+    struct slice data;  /* after constructor, size and count */
     struct slice whole; /* all of its encoding */
 };
 
@@ -79,7 +79,7 @@ bool amqp_read(struct slice *rest, struct amqp_value *ret_value) MUST_USE;
 /* A string or symbol with this text. */
 bool amqp_is_text(const struct amqp_value *value, const char *text);
 
-/* A cursor over the fields of a list, or the keys and values of a map. Behind the last
+/* A cursor over the fields of a list, or the keys and values of a map. After the last
  * one come nulls. What is malformed or of another type than asked for reads as a null and
  * sets is_bad, so a caller checks once, at the end. */
 struct amqp_fields {

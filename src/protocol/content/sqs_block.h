@@ -1,6 +1,6 @@
 /* SQS block: what the SQS door keeps with a message, and gives back as it came.
  *
- * One block behind the message's body and key (ATTRIBUTES_SQS); other doors read it
+ * One block after the message's body and key (ATTRIBUTES_SQS); other doors read it
  * with kept_read() and convert it:
  *
  *   0   16  MD5 of the body as text, so that a reader can tell whether it is whole

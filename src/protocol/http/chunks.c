@@ -7,7 +7,7 @@
  *                         │ ▲
  *                        NAME ──:──► VALUE ──CR──► LINE_LF (a trailer)
  *
- * A size that is too long, a blank behind it or a bare LF is what readers disagree
+ * A size that is too long, a blank after it or a bare LF is what readers disagree
  * about, so it is refused. */
 #include "protocol/http/chunks.h"
 

@@ -14,7 +14,7 @@ struct http_chunks {
 };
 
 /* Takes the body's bytes from the start of *data, and appends what they stand for.
- * ST_OK: the body is whole, *data is what comes behind it. ST_AGAIN: it goes on.
+ * ST_OK: the body is whole, *data is what comes after it. ST_AGAIN: it goes on.
  * ST_RANGE: more than most bytes, or than anybody needs of the rest; ST_INVALID. */
 enum status http_chunks_take(struct http_chunks *c,
                              struct slice *data,

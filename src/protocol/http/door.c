@@ -1,7 +1,7 @@
 /* Door: a stream (wire/stream.h) around a connection of the server.
  *
  * While an exchange waits the socket is read on, so that a client that hangs up is seen.
- * The socket is left alone until the answer only when a request has come behind it, or
+ * The socket is left alone until the answer only when a request has come after it, or
  * when the call is long: its memory has to count, though its client hangs up. */
 #include "protocol/http/door.h"
 

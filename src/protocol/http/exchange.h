@@ -6,7 +6,7 @@
  *                                                        │ its reply
  *   bytes ◄── response ◄──────────door->answer()─────────┘
  *
- * A connection has one exchange at a time; requests behind it wait in its input. HEAD
+ * A connection has one exchange at a time; requests after it wait in its input. HEAD
  * and OPTIONS are answered by the server: here GET changes things. The admin port
  * (src/admin) has door->step() instead. */
 #ifndef HF_PROTOCOL_HTTP_EXCHANGE_H

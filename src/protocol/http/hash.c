@@ -30,7 +30,7 @@ hasher_fini(struct hasher *h)
     *h = (struct hasher){0};
 }
 
-/* Of both, one behind the other. */
+/* Of both, one after the other. */
 static void
 digest(struct hasher *h,
        const EVP_MD *md,

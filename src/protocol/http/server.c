@@ -278,7 +278,7 @@ skip(struct slice *data, size_t size)
         *data = slice_of(data->data + size, data->size - size);
 }
 
-/* The body is not there yet, or in chunks: the head is kept, and the body comes behind
+/* The body is not there yet, or in chunks: the head is kept, and the body comes after
  * it. */
 static void
 begin_body(struct http_conn *c, struct slice head, bool is_first, struct http_io *io)
@@ -291,7 +291,7 @@ begin_body(struct http_conn *c, struct slice head, bool is_first, struct http_io
     set_state(c, CONN_BODY, io);
 }
 
-/* head: with the CR LF of its last line; data: what comes behind its empty one. */
+/* head: with the CR LF of its last line; data: what comes after its empty one. */
 static void
 use_head(struct http_conn *c, struct slice head, struct slice *data, struct http_io *io)
 {
@@ -320,7 +320,7 @@ step_head(struct http_conn *c, struct slice *data, struct http_io *io)
     if (io->unsent + io->out->size - io->begin > LIMIT_HTTP_UNSENT_BYTES)
         return false;
     while (data->size >= 2 && memcmp(data->data, "\r\n", 2) == 0)
-        skip(data, 2); /* old clients put it behind a body */
+        skip(data, 2); /* old clients put it after a body */
     if (data->size == 0 || (data->size == 1 && data->data[0] == '\r'))
         return false;
     if (!c->has_begun) {

@@ -1,7 +1,7 @@
 /* Server: one connection of HTTP, from bytes to exchanges and back. Pure: the
  * socket side brings the time and carries the bytes, a door knows what requests mean.
  *
- * A connection has one exchange at a time. What a client sends behind it is left to the
+ * A connection has one exchange at a time. What a client sends after it is left to the
  * socket side, who gives it again when the exchange is over. A waiting exchange costs
  * this struct and its call, no buffer. */
 #ifndef HF_PROTOCOL_HTTP_SERVER_H
@@ -35,8 +35,8 @@ struct http_conn *http_conn_new(struct http_site *site,
                                 bool is_tls,
                                 uint64_t now_ms) MUST_USE;
 /* Bytes from the socket. Returns how many it took. What it leaves comes again, with
- * more behind it or after http_conn_deliver() or when output has left: the begin of a
- * request, or all behind one that waits. */
+ * more at its end, or after http_conn_deliver(), or when output has left: the begin of a
+ * request, or all after one that waits. */
 size_t http_conn_take(struct http_conn *c, struct slice data, struct http_io *io);
 /* A call that came back, or PARCEL_CLOSE: the core is another one now. Takes it. */
 void http_conn_deliver(struct http_conn *c, struct parcel *parcel, struct http_io *io);

@@ -49,7 +49,7 @@ struct smq_query {
     struct slice metaoverride;
 };
 
-/* What answer() needs to know of the request. Behind it in the notes come the host and
+/* What answer() needs to know of the request. After it in the notes come the host and
  * what the operation keeps. */
 struct smq_notes {
     uint64_t random;

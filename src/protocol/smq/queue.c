@@ -189,7 +189,7 @@ smq_queue_list_ask(struct smq_ask *a)
     return make_list(a, most);
 }
 
-/* The marker is the last name: the next page begins behind it. */
+/* The marker is the last name: the next page begins after it. */
 void
 smq_queue_list_answer(struct smq_answer *a, struct call *call)
 {

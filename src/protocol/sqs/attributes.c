@@ -88,7 +88,7 @@ find_wrong(const struct sqs_attribute *a)
     if ((!is_binary && !is_counted && !is_type(a->type, "String")) ||
         a->type.size > TYPE_BYTES || !is_message_text(a->type))
         return "The DataType of a message attribute is String, Number or Binary, with "
-               "or without a period and a label behind it.";
+               "or without a period and a label after it.";
     if (is_binary ? a->base64.size == 0 || !base64_is_valid(a->base64)
                   : a->text.size == 0 || !is_message_text(a->text))
         return "A message attribute has a value that fits its DataType, and is not "

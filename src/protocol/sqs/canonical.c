@@ -31,7 +31,7 @@ put_encoded(struct bytes *out, uint8_t c)
     at[2] = (uint8_t)digits[c & 15];
 }
 
-/* Back to behind the / before the last segment; begin has one. */
+/* Back to just after the / before the last segment; begin has one. */
 static void
 drop_segment(struct bytes *out, size_t begin)
 {

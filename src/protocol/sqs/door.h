@@ -28,7 +28,7 @@ struct sqs_tools {
     struct bytes converted; /* attributes of a message from another door */
 };
 
-/* The beginning of the notes. The host is behind it, then what the action adds. */
+/* The beginning of the notes. The host is after it, then what the action adds. */
 struct sqs_notes {
     enum sqs_action action;
     bool is_xml;
@@ -60,7 +60,7 @@ struct asking {
     struct slice queue; /* that it is about; empty for ListQueues */
     bool is_fifo;       /* by its name */
     uint32_t wanted;    /* for struct sqs_notes */
-    struct bytes more;  /* behind it; freed by the door */
+    struct bytes more;  /* after it; freed by the door */
 };
 
 struct answering {

@@ -17,7 +17,7 @@ void handle_format(const struct call_handle *handle,
 enum status
 handle_parse(struct slice text, struct slice queue, struct call_handle *ret) MUST_USE;
 
-/* A move task's: its id and, behind a colon, the queue that it empties. */
+/* A move task's: its id and, after a colon, the queue that it empties. */
 void task_format(const struct uuid *id, const char *queue, struct bytes *out);
 enum status
 task_parse(struct slice text, struct uuid *ret_id, struct slice *ret_queue) MUST_USE;

@@ -172,7 +172,7 @@ input_entry(struct sqs_input *in, uint64_t number)
     return e;
 }
 
-/* The one with this number among count, or a new one behind them; NULL: no room. */
+/* The one with this number among count, or a new one after them; NULL: no room. */
 static struct sqs_attribute *
 find_or_add(struct sqs_attribute *items, uint8_t *count, unsigned most, uint64_t number)
 {
@@ -210,7 +210,7 @@ input_add_name(struct sqs_names *names, struct slice name)
 
 /* Whatever stands before the name: an address by which a client came once, or none. */
 static struct slice
-behind_last(struct slice text, uint8_t separator)
+after_last(struct slice text, uint8_t separator)
 {
     const uint8_t *last =
         text.size == 0 ? NULL : memrchr(text.data, separator, text.size);
@@ -221,7 +221,7 @@ behind_last(struct slice text, uint8_t separator)
 void
 input_end(struct sqs_input *in)
 {
-    in->queue = behind_last(in->queue, '/');
+    in->queue = after_last(in->queue, '/');
     if (sqs_action_is_batch(in->action))
         return;
     in->entries[0] = &in->pool[SQS_ENTRIES];

@@ -81,7 +81,7 @@ struct sqs_names {
 
 struct sqs_input {
     enum sqs_action action;
-    struct slice queue; /* the name: behind the last / of QueueUrl, or of the path */
+    struct slice queue; /* the name: after the last / of QueueUrl, or of the path */
     struct slice queue_name;
     struct slice prefix;
     struct slice next;

@@ -65,7 +65,7 @@ put_value(struct sqs_input *in,
         *(struct slice *)member_place(m, in, e) = value;
 }
 
-/* part: what stands behind the attribute's number. */
+/* part: what stands after the attribute's number. */
 static void
 put_attribute(struct sqs_attribute *a, struct slice part, struct slice value)
 {

@@ -62,7 +62,7 @@ bits_of(struct slice name)
     return bits;
 }
 
-/* What is wanted: bits, and behind the notes the names of message attributes, each with
+/* What is wanted: bits, and after the notes the names of message attributes, each with
  * a byte for its size before it. Names that nobody has are ignored. */
 static void
 note_names(struct asking *a)

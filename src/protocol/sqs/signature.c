@@ -53,7 +53,7 @@ is_text(struct slice s, const char *text)
 }
 
 static struct slice
-behind(struct slice s, size_t size)
+after(struct slice s, size_t size)
 {
     return slice_of(s.data + size, s.size - size);
 }
@@ -70,7 +70,7 @@ next_part(struct slice *rest, uint8_t separator)
         return part;
     }
     part.size = (size_t)(end - rest->data);
-    *rest = behind(*rest, part.size + 1);
+    *rest = after(*rest, part.size + 1);
     return part;
 }
 
@@ -78,11 +78,11 @@ next_part(struct slice *rest, uint8_t separator)
 static void
 read_header(struct slice value, struct claim *claim)
 {
-    value = behind(value, strlen(ALGORITHM));
+    value = after(value, strlen(ALGORITHM));
     while (value.size > 0) {
         struct slice part = next_part(&value, ',');
         while (part.size > 0 && part.data[0] == ' ')
-            part = behind(part, 1);
+            part = after(part, 1);
         struct slice name = next_part(&part, '=');
         if (is_text(name, "Credential"))
             claim->credential = part;
@@ -272,7 +272,7 @@ fits(struct signature_checker *c,
     return is_right;
 }
 
-/* The text that is signed, in c->canonical behind the request in its canonical form. */
+/* The text that is signed, in c->canonical after the request in its canonical form. */
 static struct slice
 put_text_to_sign(struct signature_checker *c, const struct claim *claim)
 {
@@ -283,7 +283,7 @@ put_text_to_sign(struct signature_checker *c, const struct claim *claim)
     bytes_put_slice(&c->canonical, claim->date);
     bytes_put_u8(&c->canonical, '\n');
     size_t id_size = claim->scope[0].size + 1;
-    bytes_put_slice(&c->canonical, behind(claim->credential, id_size));
+    bytes_put_slice(&c->canonical, after(claim->credential, id_size));
     bytes_put_u8(&c->canonical, '\n');
     hash_put_hex(&c->canonical, slice_of(digest, sizeof(digest)));
     return slice_of(c->canonical.data + begin, c->canonical.size - begin);

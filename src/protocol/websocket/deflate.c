@@ -117,7 +117,7 @@ more_room(struct ws_codec *c, z_stream *z, size_t limit)
     return true;
 }
 
-/* Unpacks all of in behind what is there. limit is one byte more than is allowed.
+/* Unpacks all of in after what is there. limit is one byte more than is allowed.
  * *ended: the stream's last block (BFINAL) was the end of in. */
 static enum status
 unpack_part(struct ws_codec *c, z_stream *z, struct slice in, size_t limit, bool *ended)

@@ -90,7 +90,7 @@ on_request(struct stream *s, const struct ws_event *e)
         s->ending = ENDING_NO_MEMORY;
         return;
     }
-    /* Nothing behind it can count: its reply closes the connection. */
+    /* Nothing after it can count: its reply closes the connection. */
     if (r->ends || (r->parcel.kind == PARCEL_LOGOUT && r->code == 0))
         s->has_said_all = true;
     /* The broker keeps replies in order, and this one is not the broker's. */
@@ -131,7 +131,7 @@ ending_of_code(uint16_t code)
     }
 }
 
-/* Nothing behind it can count. What came before it is answered first, so that a job
+/* Nothing after it can count. What came before it is answered first, so that a job
  * which sends its last request and closes gets the reply. */
 static void
 on_close(struct stream *s, uint16_t code)

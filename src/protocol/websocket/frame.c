@@ -321,7 +321,7 @@ message_event(struct ws_decoder *d,
     };
 }
 
-/* Puts a fragment behind the others. */
+/* Puts a fragment after the others. */
 static bool
 keep_fragment(struct ws_decoder *d, struct slice payload)
 {

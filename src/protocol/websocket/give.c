@@ -2,7 +2,7 @@
  *
  * A body is in memory once, however many subscribers it goes to. Copied into the output
  * of each, a message of 1 MiB would take a GiB for a thousand that do not read. So most
- * of a long body stays where it is: the output has what comes before and behind it, and
+ * of a long body stays where it is: the output has what comes before and after it, and
  * borrows the rest. What is copied fills the record before it, so that there are no
  * more records than with a copy.
  *

@@ -34,7 +34,7 @@ struct websocket {
     uint32_t queue;
     size_t head_bytes;     /* of the HTTP request, looked at so far */
     uint8_t window_bits;   /* of deflate; 0 = not agreed */
-    uint16_t closing_code; /* of the client's close frame, answered behind all replies
+    uint16_t closing_code; /* of the client's close frame, answered after all replies
                               that are due; 0 = none */
     struct speaker speaker;
     struct login *login;

@@ -39,11 +39,11 @@ static void
 put_id_field(struct bytes *out,
              const char *before,
              const struct uuid *id,
-             const char *behind)
+             const char *after)
 {
     bytes_put_text(out, before);
     (void)put_id(bytes_extend(out, UUID_TEXT_SIZE), id);
-    bytes_put_text(out, behind);
+    bytes_put_text(out, after);
 }
 
 static void
@@ -225,7 +225,7 @@ put_usage(const struct reply *reply, const struct reply_names *names, struct byt
     bytes_put_u8(out, '"');
 }
 
-/* Whether there may be more, behind which message. */
+/* Whether there may be more, after which message. */
 static void
 put_rest(const struct reply *reply, struct bytes *out)
 {

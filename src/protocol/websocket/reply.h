@@ -20,7 +20,7 @@ struct body_gap {
     size_t from;
     size_t size;
 };
-/* The same without that part. Returns how many of the appended bytes come behind it. */
+/* The same without that part. Returns how many of the appended bytes come after it. */
 size_t delivery_format_around(const struct delivery *delivery,
                               struct body_gap gap,
                               struct bytes *out);

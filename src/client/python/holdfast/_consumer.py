@@ -96,7 +96,7 @@ class Consumer:
         self._resume_until = math.inf if self._resume else 0
         self._resume = {"sessionid": reply["sessionid"], "replay": True}
         connection.on_push = self._deliver
-        # The reply comes behind the replay. And stop() may have come during the login.
+        # The reply comes after the replay. And stop() may have come during the login.
         self._is_catching_up = self._is_stopping or any(entry.answer for entry in self._in_hand.values())
         if self._is_catching_up:
             connection.request(to_json({"capacity": self.login()["capacity"]}), self._caught_up)

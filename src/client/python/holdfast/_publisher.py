@@ -63,7 +63,7 @@ class Publisher:
         self._unsent: OrderedDict[Entry, None] = OrderedDict()
         self._finished = asyncio.Event()
         # The server closes the connection over an oversize message without saying which one it was. So nothing
-        # is sent behind a message that is longer than any that has fitted, until it is answered.
+        # is sent after a message that is longer than any that has fitted, until it is answered.
         self._fitted_size = ALWAYS_FITS
         self._on_trial: Entry | None = None
 
