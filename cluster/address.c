@@ -1,4 +1,4 @@
-/* Addresses: see address.h. */
+/* Addresses: from text to a socket address, and back. */
 #include "cluster/address.h"
 
 #include <arpa/inet.h>

@@ -1,4 +1,4 @@
-/* Inbound: see inbound.h. Invariant: pending is the number of links with peer 0. */
+/* Inbound. Invariant: pending is the number of links with peer 0. */
 #include "cluster/inbound.h"
 
 #include "base/log.h"

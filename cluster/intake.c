@@ -1,4 +1,4 @@
-/* Intake: see intake.h. Invariants: body is set exactly when the head is whole;
+/* Intake. Invariants: body is set exactly when the head is whole;
  * filled <= body->size; max_bytes bounds body->size at the time of its allocation. */
 #include "cluster/intake.h"
 

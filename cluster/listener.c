@@ -1,4 +1,4 @@
-/* Listener: see listener.h. */
+/* Listener: its sockets, and the ration of handshakes that pauses them. */
 #include "cluster/listener.h"
 
 #include "base/log.h"

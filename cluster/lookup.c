@@ -1,4 +1,4 @@
-/* Look-up: see lookup.h. */
+/* Look-up: one request to libuv's pool at a time, and whom its answer is for. */
 #include "cluster/lookup.h"
 
 #include "base/mem.h"

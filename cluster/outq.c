@@ -1,4 +1,4 @@
-/* Outgoing queue: see outq.h.
+/* Outgoing queue: a ring of pieces, and the frames that are made of them.
  *
  * Invariants: bytes = what is left of gather + the sizes of all pieces; no piece is
  * empty; the gathered bytes come before the first piece. Memory: pieces by reference

@@ -1,4 +1,4 @@
-/* Pulse: see pulse.h. */
+/* Pulse: when a link owes a keep-alive, and when the other side counts as silent. */
 #include "cluster/pulse.h"
 
 #define FROZEN_MS 3000 /* no tick for so long: we stood still ourselves */

@@ -1,4 +1,4 @@
-/* Pump: see pump.h. */
+/* Pump: the loops around SSL_write() and SSL_read(). */
 #include "cluster/pump.h"
 
 #include "cluster/frame.h"

@@ -1,4 +1,4 @@
-/* Sockets: see sock.h. */
+/* Sockets: connect, listen and accept, with the options that links want. */
 #include "cluster/sock.h"
 
 #include "cluster/address.h"

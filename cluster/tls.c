@@ -1,4 +1,4 @@
-/* TLS between nodes: see tls.h. */
+/* TLS between nodes: the context, made anew at each reload, and whom it trusts. */
 #include "cluster/tls.h"
 
 #include "base/mem.h"

@@ -82,6 +82,7 @@ set_address(struct rlog_member *member, const char *address)
     return true;
 }
 
+/* G7: without a vote, until it has caught up. */
 static enum rlog_change_state
 add_standby(const struct rlog_change *change, struct rlog_members *next)
 {

@@ -273,7 +273,7 @@ rlog_raise_term(struct rlog *r, uint64_t *term, uint64_t *vote)
  * disks lose nothing. After a crash of its machine a peer can lack a tail that it had
  * acknowledged as written, and after its log was set aside it lacks everything: the
  * leader would count for ever what is gone, and not send it again. A new term would mend
- * that, at the price of every client's connection. So the leader forgets what the peer
+ * that, at the price of an election for all clients. So the leader forgets what the peer
  * had confirmed, and begins with it as with a new one.
  *
  * Nothing committed is at risk: the peer does not vote before it has everything again,

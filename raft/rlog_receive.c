@@ -219,7 +219,7 @@ receive_append_result(struct rlog *r, uint64_t peer, struct slice body)
     struct rlog_peer *p = rlog_peer(r, peer);
     struct rlog_source src = {0};
     if (result->term == raft_current_term(&r->raft)) {
-        /* Nobody can have stored more of our term than we made. */
+        /* G1: nobody can have stored more of our term than we made. */
         if (result->rejected == 0 && result->last_log_index > r->log.last)
             return ST_INVALID;
         p->has_told = true;

@@ -36,7 +36,8 @@ rlog_store_entries(struct rlog *r,
         r->sync_at_ms = r->now_ms + r->options.sync_ms;
 }
 
-/* R3: completions are reported in order of index and together, one event for all. */
+/* R2: only from this event on does the library acknowledge the entries.
+ * R3: completions are reported in order of index and together, one event for all. */
 void
 rlog_report_stored(struct rlog *r)
 {

@@ -1,4 +1,4 @@
-/* JSON walk: see the header for what it is.
+/* JSON walk: a cursor over the text, without a tree.
  *
  * Invariants: depth levels are open, each with its bit in objects; once bad, at does
  * not move any more. */

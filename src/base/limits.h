@@ -1,6 +1,6 @@
-/* Limits: every bound of the server in one place. Reaching one gives a coded refusal,
- * a closed connection or back-pressure; never a crash. Settings of a queue have their
- * own table (queue/settings.h). */
+/* Limits: the bounds that modules share; a module's own stand in its files. Reaching one
+ * gives a coded refusal, a closed connection or back-pressure; never a crash. Settings of
+ * a queue have their own table (queue/settings.h). */
 #ifndef HF_BASE_LIMITS_H
 #define HF_BASE_LIMITS_H
 

@@ -1,4 +1,4 @@
-/* Calls: see the header. */
+/* Calls: may the caller, which file does it, and how the answer leaves. */
 #include "broker/call.h"
 
 #include "broker/access.h"

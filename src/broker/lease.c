@@ -1,5 +1,5 @@
-/* Leases: see the header. A message of durability 0 has no records: only this leader
- * knows of its lease. */
+/* Leases: their beginning and their end. A message of durability 0 has no records: only
+ * this leader knows of its lease. */
 #include "broker/lease.h"
 
 #include "broker/audit.h"

@@ -1,5 +1,5 @@
 /* Logins: checks come in the order of their codes; between a good password and the rest
- * stands max-tasks, which closes without a word (manual, "Why a connection closed").
+ * stands max-tasks, which closes without a word (holdfast-protocol(7), CLOSING).
  * Whether a session can be resumed is asked when the password is verified, so of two
  * that resume the same one the first wins. */
 #include "broker/login.h"

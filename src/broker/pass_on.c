@@ -1,7 +1,7 @@
 /* Passing on: what a leader that hands over does with its messages of durability 0.
  *
  * They are in no record but these, and these are written only when leadership moves on
- * purpose: a death of the leader still loses them (manual, "Durability"). The next
+ * purpose: a death of the leader still loses them (holdfast-protocol(7)). The next
  * leader has them as they are, with their ids, and who holds them; one that was given
  * back waits again where it first was, for its return has no record. */
 #include "base/limits.h"

@@ -1,5 +1,5 @@
-/* Sessions: from a subscriber's login to the end, over drops and resumes (manual,
- * "Resume after a drop").
+/* Sessions: from a subscriber's login to the end, over drops and resumes
+ * (holdfast-protocol(7), SESSIONS).
  *
  *            open                 drop, by the manual's rule
  *   (none) ───────► connected ───────────────────────────────► saved

@@ -1,4 +1,4 @@
-/* Ops: see ops.h.
+/* Ops: the thread that answers those who watch a node.
  *
  * Connections are bounded in ops_hold.c. One snapshot is asked for at a time. A request
  * that comes while one is under way may be newer than it, and waits for the next. */

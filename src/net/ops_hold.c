@@ -1,4 +1,4 @@
-/* Ops hold: see ops_hold.h.
+/* Ops hold: the bounds on connections to the ops port.
  *
  * libevent's HTTP server bounds heads, bodies and idle times, but not how many
  * connections there are nor how long one lasts, and it tells nobody when one ends. So

@@ -1,4 +1,4 @@
-/* Replay: see the header. A counter that lies far ahead (the node's process began anew)
+/* Replay: a counter that lies far ahead (the node's process began anew)
  * empties the window, which then holds only what is within REPLAY_WINDOW of it. */
 #include "net/replay.h"
 

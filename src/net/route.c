@@ -1,4 +1,4 @@
-/* Route: see the header.
+/* Route: what becomes of a client that has just arrived.
  *
  * Where this node does not lead, an arrival first waits for its client's first byte, as
  * long as a login may take: one that says nothing costs one descriptor here, and the

@@ -1,4 +1,4 @@
-/* Strangers: see the header. An address is known here while it holds something, so the
+/* Strangers: an address is known here while it holds something, so the
  * map is no larger than what is held allows. */
 #include "net/strangers.h"
 

@@ -1,6 +1,6 @@
-/* Timers: see the header.
+/* Timers: many deadlines on one timer of libevent.
  *
- * The libevent timer is set again only when the first deadline has come nearer or it
+ * That timer is set again only when the first deadline has come nearer or it
  * has fired: most deadlines are moved back many times before they come, and an early
  * wake costs less than moving the timer each time. */
 #include "net/timers.h"

@@ -1,6 +1,6 @@
 /* Verbs that only records use: queues, logins, settings, history, epochs.
  *
- * The epoch rule (manual, "Resume after a drop", for a queue that restarts): every
+ * The epoch rule (holdfast-protocol(7), SESSIONS, for a queue that restarts): every
  * connection was lost, so in each queue, in line order,
  *   - a session that was saved already has its time limit start anew;
  *   - one that holds a durable message is saved;

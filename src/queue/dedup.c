@@ -1,4 +1,4 @@
-/* Dedupids: see the header. */
+/* Dedupids: found by their bytes, and forgotten in the order of their age. */
 #include "queue/dedup.h"
 
 #include "base/mem.h"

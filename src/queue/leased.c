@@ -1,4 +1,4 @@
-/* Leased: see the header. */
+/* Leased: a tree of the leases, by their end. */
 #include "queue/leased.h"
 
 struct end_key {

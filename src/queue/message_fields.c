@@ -1,4 +1,4 @@
-/* Message fields: see the header. The leader made every value itself, so encoding
+/* Message fields: the leader made every value itself, so encoding
  * asserts; decoding reads what disks and peers give. */
 #include "queue/message_fields.h"
 

@@ -1,4 +1,4 @@
-/* Move: see the header. In this order:
+/* Move: a message changes its place, in this order:
  *
  *   1. a running image that has not seen the message yet takes its old form;
  *   2. the journal notes the old spot (durable messages only);

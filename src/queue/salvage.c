@@ -1,4 +1,4 @@
-/* Salvage: see the header.
+/* Salvage: which records of a damaged entry are whole.
  *
  * Only publish records have checksums of their own. But the checksum of the whole can
  * be worked out from that of each piece, and a publish record says what the checksum of

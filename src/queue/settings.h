@@ -1,4 +1,4 @@
-/* Settings of a queue: names, ranges, defaults (manual, "Limits and settings").
+/* Settings of a queue: names, ranges, defaults (holdfast-protocol(7), SETTINGS).
  *
  * Values are whole numbers kept in the replicated state from the queue's creation on.
  * messages-memory-used is no setting: getcfg computes it. log-level is a number here

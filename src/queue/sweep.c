@@ -1,4 +1,4 @@
-/* Sweeps: see the header. */
+/* Sweeps: the walk over the messages that a rule means, to redrive or purge them. */
 #include "queue/sweep.h"
 
 #include "queue/trail.h"

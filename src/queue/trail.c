@@ -1,4 +1,4 @@
-/* Trails: see the header. */
+/* Trails: adding a step and taking it back, and the texts of reasons. */
 #include "queue/trail.h"
 
 #include "base/mem.h"

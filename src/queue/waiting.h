@@ -1,6 +1,6 @@
 /* Waiting: in which order the messages of a queue are given out, once they are ready and
- * their keys allow it (queue/keys.h). waiting.c says which it is, and nobody else knows
- * it. */
+ * their keys allow it (queue/keys.h). waiting.c says which it is; only the index of
+ * keys.c has to agree with it. */
 #ifndef HF_QUEUE_WAITING_H
 #define HF_QUEUE_WAITING_H
 

@@ -1,4 +1,4 @@
-/* Agreement: what the peers said of their chains, compared with our own. */
+/* Agreement: what the peers said of their chains, compared with our own (CHAIN). */
 #include "replica/agreement.h"
 
 #include "raft/members.h"

@@ -1,4 +1,4 @@
-/* Prometheus: see prometheus.h. Base units: seconds and bytes; numbers are whole or
+/* Prometheus: its text format. Units are seconds and bytes; numbers are whole or
  * have a fixed count of decimals, so nothing here depends on a locale. */
 #include "wire/prometheus.h"
 

@@ -1,4 +1,4 @@
-/* Log maker: see logmaker.h. */
+/* Log maker: reads the script, writes the segments. */
 #include "tests/fuzz/logmaker.h"
 
 #include "base/crc32c.h"

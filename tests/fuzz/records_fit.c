@@ -1,4 +1,4 @@
-/* Fit: see records_fit.h. One function a kind of record. */
+/* Fit: one function a kind of record. */
 #include "tests/fuzz/records_fit.h"
 
 #include "base/limits.h"

@@ -1,4 +1,4 @@
-/* Events: see events.h. A line is words; words with "=" are options. */
+/* Events: a line is words; words with "=" are options. */
 #include "tests/trace/events.h"
 
 #include "base/mem.h"

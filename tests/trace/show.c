@@ -1,4 +1,4 @@
-/* Show: see show.h. */
+/* Show: a line for each record and parcel. */
 #include "tests/trace/show.h"
 
 #include <assert.h>

@@ -1,4 +1,4 @@
-/* Folder: see the header. */
+/* Folder: made, filled and removed. */
 #include "tests/unit/folder.h"
 
 #include <check.h>

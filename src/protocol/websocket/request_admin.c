@@ -1,4 +1,4 @@
-/* Administrator: the commands (manual, "Administrators"), one reader a command. */
+/* Administrator: the commands (holdfast-protocol(7), ADMINISTRATION), one reader each. */
 #include "base/calendar.h"
 #include "protocol/websocket/fields.h"
 

@@ -1,5 +1,5 @@
-/* Login: the first message of a connection (manual, "The login"), with what each role
- * may add: a subscriber its capacity and session, a publisher a message. */
+/* Login: the first message of a connection (holdfast-protocol(7), LOGIN), with what
+ * each role may add: a subscriber its capacity and session, a publisher a message. */
 #include "protocol/websocket/fields.h"
 
 #include <openssl/crypto.h>

@@ -1,5 +1,5 @@
-/* Publish: the three forms of a message (manual, "Publish a message", "Binary
- * messages", "Plain text"), and its fields in a login and an addmsg.
+/* Publish: the three forms of a message (holdfast-protocol(7), PUBLISHING), and its
+ * fields in a login and an addmsg.
  *
  * The most frequent request of all: one pass over the members, one copy of the body. A
  * body in JSON stays in wire form, the inside of its string as it came; plain text and

@@ -1,4 +1,4 @@
-/* Subscriber: ack, nack, capacity, logout (manual, "Subscribers").
+/* Subscriber: ack, nack, capacity, logout (holdfast-protocol(7), SUBSCRIBING).
  *
  * The first of logout, ack and capacity is the request, whatever else stands in the
  * object. */

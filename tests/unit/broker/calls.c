@@ -1,4 +1,4 @@
-/* Calls, for tests: see the header. */
+/* Calls, for tests: making one, and waiting for its answer. */
 #include "tests/unit/broker/calls.h"
 
 #include "base/mem.h"

@@ -1,4 +1,4 @@
-/* Model: see model.h. Here is what the clients see and believe. */
+/* Model: what the clients see and believe. */
 #include "tests/unit/broker/model.h"
 
 #include "base/mem.h"

@@ -1,4 +1,4 @@
-/* World: see world.h. */
+/* World: carries the leader's batches to the follower, and its parcels to the test. */
 #include "tests/unit/broker/world.h"
 
 #include "base/mem.h"

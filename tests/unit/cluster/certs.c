@@ -1,4 +1,4 @@
-/* Certificates for tests: see certs.h. */
+/* Certificates for tests: keys, an authority, and what it signs. */
 #include "certs.h"
 
 #include <openssl/ec.h>

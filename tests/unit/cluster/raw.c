@@ -1,4 +1,4 @@
-/* Raw: see raw.h. */
+/* Raw: the handshake and the bytes of a client that is no node. */
 #include "raw.h"
 
 #include <assert.h>

@@ -1,4 +1,4 @@
-/* Rig: see rig.h. */
+/* Rig: starts the clusters, turns their loop, notes what they report. */
 #include "rig.h"
 
 #include "base/log.h"

@@ -1,4 +1,4 @@
-/* Client: see client.h. */
+/* Client: TLS, the upgrade and frames, each a step of its own. */
 #include "client.h"
 
 #include "rig.h"

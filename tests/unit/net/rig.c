@@ -1,4 +1,4 @@
-/* Rig: see rig.h. The made-up core knows three passwords: "good" logs in, "bad" gives
+/* Rig: the made-up core knows three passwords: "good" logs in, "bad" gives
  * 107, and every other one as well. */
 #include "rig.h"
 

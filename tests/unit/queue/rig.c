@@ -1,4 +1,4 @@
-/* Rig: see rig.h. */
+/* Rig: records made at the leader, and applied at the follower. */
 #include "rig.h"
 
 #include "base/crc32c.h"

@@ -1,4 +1,4 @@
-/* Rig: see the header. Signing is done by OpenSSL's one-shot functions, so the door's
+/* Rig: signing is done by OpenSSL's one-shot functions, so the door's
  * own way is compared with another one. */
 #include "tests/unit/sqs/rig.h"
 

@@ -1,4 +1,4 @@
-/* Parse: see parse.h. */
+/* Parse: text through the decoder of requests. */
 #include "parse.h"
 
 #include "tests/unit/gateway/travel.h"

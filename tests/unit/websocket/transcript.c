@@ -1,4 +1,4 @@
-/* Transcript: see transcript.h. */
+/* Transcript: a decoder's events, in words. */
 #include "transcript.h"
 
 #include "protocol/websocket/frame.h"
