@@ -9,7 +9,6 @@ cluster_libcluster_a_SOURCES = \
 	cluster/link.c cluster/link.h \
 	cluster/listener.c cluster/listener.h \
 	cluster/lookup.c cluster/lookup.h \
-	cluster/outframe.c cluster/outframe.h \
 	cluster/outq.c cluster/outq.h \
 	cluster/peer.c cluster/peer.h \
 	cluster/pulse.c cluster/pulse.h \

@@ -12,7 +12,7 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
-#include "cluster/outframe.h"
+#include "cluster/outq.h"
 #include "cluster/pulse.h"
 #include "cluster/pump.h"
 #include "cluster/sock.h"
@@ -209,7 +209,7 @@ on_tick(uv_timer_t *timer)
     case PULSE_FINE:
         break;
     case PULSE_CALL:
-        outframe_put_own(&l->out, FRAME_KEEPALIVE, slice_of("", 0));
+        outq_put_own_frame(&l->out, FRAME_KEEPALIVE, slice_of("", 0));
         link_flush(l);
         break;
     case PULSE_DEAD:
@@ -223,7 +223,7 @@ refuse(struct link *l, enum frame_refusal refusal, uint64_t node)
 {
     uint8_t code = (uint8_t)refusal;
     if (!l->is_dialled) {
-        outframe_put_own(&l->out, FRAME_REFUSAL, slice_of(&code, 1));
+        outq_put_own_frame(&l->out, FRAME_REFUSAL, slice_of(&code, 1));
         step_write(l);
     }
     finish(l, ST_DENIED, "refused hello of node %" PRIu64 ": %s", node,
@@ -263,7 +263,7 @@ take_hello(struct link *l, uint8_t kind, struct blob *body)
     }
     set_state(l, LINK_OPEN);
     if (!l->is_dialled) {
-        outframe_put_own(&l->out, FRAME_HELLO, l->o.hello);
+        outq_put_own_frame(&l->out, FRAME_HELLO, l->o.hello);
         l->in.max_bytes = LIMIT_FRAME_BYTES;
     }
     pulse_init(&l->pulse, l->is_dialled, uv_now(l->o.loop));
@@ -280,7 +280,7 @@ take_frame(void *ctx, uint8_t kind, struct blob *body)
         take_hello(l, kind, body);
     } else if (kind == FRAME_KEEPALIVE && body->size == 0) {
         if (!l->is_dialled && outq_has_room(&l->out, FRAME_HEAD_BYTES))
-            outframe_put_own(&l->out, FRAME_KEEPALIVE, slice_of("", 0));
+            outq_put_own_frame(&l->out, FRAME_KEEPALIVE, slice_of("", 0));
     } else if (l->is_dialled || !frame_is_passed_on(kind)) {
         finish(l, ST_INVALID, "unexpected kind of frame");
     } else {
@@ -334,7 +334,7 @@ step_handshake(struct link *l)
     }
     set_state(l, LINK_HELLO);
     if (l->is_dialled)
-        outframe_put_own(&l->out, FRAME_HELLO, l->o.hello);
+        outq_put_own_frame(&l->out, FRAME_HELLO, l->o.hello);
 }
 
 static void
@@ -467,7 +467,7 @@ enum status
 link_send(struct link *l, const struct rlog_frame *frame)
 {
     assert(l->is_dialled);
-    return l->state == LINK_OPEN ? outframe_put(&l->out, frame) : ST_CLOSED;
+    return l->state == LINK_OPEN ? outq_put_frame(&l->out, frame) : ST_CLOSED;
 }
 
 size_t

@@ -6,7 +6,10 @@
  * limit_bytes. */
 #include "cluster/outq.h"
 
+#include "base/crc32c.h"
+#include "base/limits.h"
 #include "base/mem.h"
+#include "cluster/frame.h"
 
 #include <assert.h>
 #include <string.h>
@@ -201,4 +204,51 @@ outq_consume(struct outq *q, size_t count)
     } else if (count > 0) {
         shrink_first(q, (uint32_t)count);
     }
+}
+
+static size_t
+body_size(const struct rlog_frame *frame)
+{
+    size_t size = frame->head.size;
+    for (uint32_t i = 0; i < frame->count; i++)
+        size += frame->entries[i].size;
+    return size;
+}
+
+enum status
+outq_put_frame(struct outq *q, const struct rlog_frame *frame)
+{
+    size_t size = body_size(frame);
+    assert(size <= LIMIT_FRAME_BYTES);
+    if (!outq_has_room(q, FRAME_HEAD_BYTES + size))
+        return ST_AGAIN;
+
+    uint8_t head[FRAME_HEAD_BYTES];
+    uint32_t crc = frame_head_begin(head, frame->kind, (uint32_t)size);
+    crc = crc32c(crc, frame->head.data, frame->head.size);
+    for (uint32_t i = 0; i < frame->count; i++) {
+        struct slice payload = rlog_payload(&frame->entries[i]);
+        crc = crc32c(crc, payload.data, payload.size);
+    }
+    frame_head_end(head, crc);
+    outq_put(q, slice_of(head, sizeof head));
+    if (frame->kind >= FRAME_USER_FIRST) /* passwords, keys: the user's own business */
+        outq_put_secret(q, frame->head);
+    else
+        outq_put(q, frame->head);
+    for (uint32_t i = 0; i < frame->count; i++) {
+        const struct rlog_entry *e = &frame->entries[i];
+        outq_put_blob(q, e->blob, e->offset, e->size);
+    }
+    return ST_OK;
+}
+
+void
+outq_put_own_frame(struct outq *q, uint8_t kind, struct slice body)
+{
+    uint8_t head[FRAME_HEAD_BYTES];
+    uint32_t crc = frame_head_begin(head, kind, (uint32_t)body.size);
+    frame_head_end(head, crc32c(crc, body.data, body.size));
+    outq_put(q, slice_of(head, sizeof head));
+    outq_put(q, body);
 }

@@ -8,11 +8,12 @@
  * Safe for SSL_write(): until bytes are consumed, each further outq_front() gives a run
  * that begins with the same bytes and is at least as long (that is what OpenSSL demands
  * of a retry with SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER). The queue holds whole frames
- * only: callers ask outq_has_room() for the frame before they put any part of it. */
+ * only. */
 #ifndef HF_CLUSTER_OUTQ_H
 #define HF_CLUSTER_OUTQ_H
 
 #include "base/blob.h"
+#include "raft/rlog.h"
 
 #define OUTQ_GATHER_BYTES (16u << 10) /* the payload of one TLS record */
 #define OUTQ_COPY_MAX     2048        /* smaller payloads are copied */
@@ -44,6 +45,13 @@ void outq_fini(struct outq *q);
 
 /* Whether a frame of so many bytes may be put now. An empty queue takes any frame. */
 bool outq_has_room(const struct outq *q, size_t frame_bytes);
+/* Head, checksum and body, or nothing (ST_AGAIN: the queue is full). The body must not be
+ * above LIMIT_FRAME_BYTES (asserted). Payloads are kept by reference. */
+enum status outq_put_frame(struct outq *q, const struct rlog_frame *frame) MUST_USE;
+/* A small frame of cluster's own, whatever the queue holds already. */
+void outq_put_own_frame(struct outq *q, uint8_t kind, struct slice body);
+
+/* The parts of a frame. */
 void outq_put(struct outq *q, struct slice bytes); /* copies */
 /* Copies, and wipes the copies once they are consumed. */
 void outq_put_secret(struct outq *q, struct slice bytes);

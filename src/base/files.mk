@@ -21,7 +21,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/mem.c src/base/mem.h \
 	src/base/now.c src/base/now.h \
 	src/base/status.c src/base/status.h \
-	src/base/text.c src/base/text.h src/base/text_head.c \
+	src/base/text.c src/base/text.h \
 	src/base/tls_pace.c src/base/tls_pace.h \
 	src/base/tree.c src/base/tree.h \
 	src/base/uuid.c src/base/uuid.h \

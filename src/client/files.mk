@@ -22,7 +22,7 @@ src_client_libclient_a_SOURCES = \
 noinst_LIBRARIES += src/client/libpic.a
 src_client_libpic_a_SOURCES = $(src_client_libclient_a_SOURCES) src/client/memory.c \
 	src/base/bytes.c src/base/file.c src/base/json_number.c src/base/json_walk.c src/base/json_write.c \
-	src/base/now.c src/base/text.c src/base/text_head.c src/base/tree.c
+	src/base/now.c src/base/text.c src/base/tree.c
 src_client_libpic_a_CFLAGS = $(AM_CFLAGS) -fPIC -fno-lto -fno-semantic-interposition
 
 src/client/libholdfast.o: src/client/libpic.a

@@ -11,8 +11,6 @@ src_node_libnode_a_SOURCES = \
 	src/node/memory.c src/node/memory.h \
 	src/node/memory_watch.c \
 	src/node/metrics.c src/node/metrics.h \
-	src/node/metrics_archive.c \
-	src/node/metrics_gateway.c \
 	src/node/metrics_json.c \
 	src/node/metrics_text.c \
 	src/node/metrics_topics.c \

@@ -116,10 +116,8 @@ const char *metrics_not_ready(const struct metrics *m);
 void metrics_text(const struct metrics *m,
                   const struct process_status *process,
                   struct bytes *out);
-/* Parts of it. */
+/* A part of it. */
 void metrics_put_topics(struct prom *p, const struct metrics *m);
-void metrics_put_archives(struct prom *p, const struct metrics *m);
-void metrics_put_gateway(struct prom *p, const struct metrics *m);
 /* The document of /status. */
 void metrics_json(const struct metrics *m, struct bytes *out);
 

@@ -97,6 +97,54 @@ put_refusals(struct prom *p, const struct metrics *m)
 }
 
 static void
+put_gateway(struct prom *p, const struct metrics *m)
+{
+    const struct gateway_status *g = &m->replica.gateway;
+    prom_single(p, "holdfast_gateway_unanswered", PROM_GAUGE,
+                "Requests of this node's clients that wait for the leader.",
+                g->unanswered);
+    prom_single(p, "holdfast_gateway_attached_total", PROM_COUNTER,
+                "Clients that were taken to a new leader.", g->attached_total);
+    prom_single(p, "holdfast_gateway_recovered_total", PROM_COUNTER,
+                "Answers that were found in the log after a failover.",
+                g->recovered_total);
+    prom_single(p, "holdfast_gateway_repeated_total", PROM_COUNTER,
+                "Requests that were asked again of a new leader.", g->repeated_total);
+    prom_single(p, "holdfast_gateway_closed_total", PROM_COUNTER,
+                "Clients that were closed because no leader could take them.",
+                g->closed_total);
+}
+
+static void
+put_archives(struct prom *p, const struct metrics *m)
+{
+    const struct archive_status *a = &m->archive;
+    prom_single(p, "holdfast_archive_file_bytes", PROM_GAUGE,
+                "Size of this node's archive files.", a->report.file_bytes);
+    prom_single(p, "holdfast_archive_room_bytes", PROM_GAUGE,
+                "How much of archives this node's disk can keep; 0 without topics.",
+                a->report.room_bytes);
+    prom_single(p, "holdfast_archive_missing_segments", PROM_GAUGE,
+                "Segments that this node has yet to fetch.", a->report.missing);
+    prom_single(p, "holdfast_archive_lost_segments", PROM_GAUGE,
+                "Segments that no member has whole.", a->report.lost);
+    prom_single(p, "holdfast_archive_written_bytes_total", PROM_COUNTER,
+                "Bytes written from the log to archive files.", a->written_bytes_total);
+    prom_single(p, "holdfast_archive_fetched_bytes_total", PROM_COUNTER,
+                "Bytes written to archive files that came from other nodes.",
+                a->fetched_bytes_total);
+    prom_single(p, "holdfast_archive_damaged_total", PROM_COUNTER,
+                "Archive files that were not what the catalogue says.",
+                a->damaged_total);
+    prom_single(p, "holdfast_archive_evicted_total", PROM_COUNTER,
+                "Archive files removed because this node's disk was nearly full.",
+                a->evicted_total);
+    prom_single(p, "holdfast_archive_shed_bytes_total", PROM_COUNTER,
+                "Bytes that this node, as the leader, dropped for lack of room.",
+                m->archive_shed_bytes);
+}
+
+static void
 put_net(struct prom *p, const struct metrics *m)
 {
     const struct net_counts *net = &m->net;
@@ -120,7 +168,7 @@ put_net(struct prom *p, const struct metrics *m)
     prom_single(p, "holdfast_slow_clients_dropped_total", PROM_COUNTER,
                 "Connections dropped because they read too slowly.",
                 net->dropped_slow_total);
-    metrics_put_gateway(p, m);
+    put_gateway(p, m);
     put_closes(p, net);
     put_refusals(p, m);
 }
@@ -474,7 +522,7 @@ metrics_text(const struct metrics *m,
     put_build(&p, m);
     put_raft(&p, m);
     put_disk(&p, m);
-    metrics_put_archives(&p, m);
+    put_archives(&p, m);
     put_net(&p, m);
     put_queues(&p, m);
     metrics_put_topics(&p, m);

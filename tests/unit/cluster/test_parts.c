@@ -3,7 +3,7 @@
 
 #include "base/mem.h"
 #include "cluster/address.h"
-#include "cluster/outframe.h"
+#include "cluster/outq.h"
 #include "cluster/pulse.h"
 
 #include <fcntl.h>
@@ -119,15 +119,15 @@ START_TEST(a_frame_is_put_whole_or_not_at_all)
     struct rlog_frame frame = {3, slice_from_text("head"), &entry, 1};
     memset(b->data, 3, b->size);
     outq_init(&q, 1000);
-    ck_assert_int_eq(outframe_put(&q, &frame), ST_OK);
-    ck_assert_int_eq(outframe_put(&q, &frame), ST_OK);
+    ck_assert_int_eq(outq_put_frame(&q, &frame), ST_OK);
+    ck_assert_int_eq(outq_put_frame(&q, &frame), ST_OK);
     ck_assert_uint_eq(q.bytes, 832);
-    ck_assert_int_eq(outframe_put(&q, &frame), ST_AGAIN);
+    ck_assert_int_eq(outq_put_frame(&q, &frame), ST_AGAIN);
     ck_assert_uint_eq(q.bytes, 832);
     outq_consume(&q, 832);
     /* An empty queue takes even what is above its limit. */
     q.limit_bytes = 100;
-    ck_assert_int_eq(outframe_put(&q, &frame), ST_OK);
+    ck_assert_int_eq(outq_put_frame(&q, &frame), ST_OK);
     outq_fini(&q);
     blob_put(b);
 }
