@@ -9,6 +9,7 @@
 #include "client/wsclient.h"
 #include "parcel/failure.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <limits.h>
 #include <poll.h>
@@ -25,6 +26,14 @@
 #define BEATS           3    /* of silence, then it is dead */
 #define ATTEMPT_MS      6000 /* for all addresses, or BEATS heartbeats if that is more */
 #define TURN_FRAMES     256  /* read at once, before it is the turn of writing */
+
+/* holdfast.h stands alone, so it repeats these. */
+static_assert((int)HOLDFAST_WRONG_LOGIN == FAILURE_LOGIN &&
+                  (int)HOLDFAST_QUEUE_FULL == FAILURE_QUEUE_FULL &&
+                  (int)HOLDFAST_QUEUE_MEMORY_FULL == FAILURE_QUEUE_MEMORY &&
+                  (int)HOLDFAST_NO_SUCH_QUEUE == FAILURE_NO_QUEUE &&
+                  (int)HOLDFAST_TOO_LARGE == FAILURE_BODY_SIZE,
+              "the codes of parcel/failure.h");
 
 /* --- For the roles --- */
 

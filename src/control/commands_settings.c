@@ -5,6 +5,7 @@
 
 #include "broker/topics.h"
 #include "control/caller.h"
+#include "parcel/failure.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -198,13 +199,14 @@ put_note(struct bytes *out,
     if (id == SETTING_MAX_MESSAGES && q->counts.messages >= value)
         bytes_printf(out,
                      "\nthe queue has %llu messages: they stay, and publishers are "
-                     "refused (210) until it has fewer than %llu",
-                     (unsigned long long)q->counts.messages, (unsigned long long)value);
+                     "refused (%d) until it has fewer than %llu",
+                     (unsigned long long)q->counts.messages, FAILURE_QUEUE_FULL,
+                     (unsigned long long)value);
     else if (id == SETTING_MAX_MESSAGES_MEMORY && q->counts.memory_bytes >= value)
         bytes_printf(out,
                      "\nits messages take %llu bytes: they stay, and publishers are "
-                     "refused (211) until they take less",
-                     (unsigned long long)q->counts.memory_bytes);
+                     "refused (%d) until they take less",
+                     (unsigned long long)q->counts.memory_bytes, FAILURE_QUEUE_MEMORY);
     else if (id == SETTING_MAX_TASKS && tasks >= value)
         bytes_printf(out,
                      "\nthere are %llu connections: they stay, and no other can log in "

@@ -74,6 +74,7 @@ func (l *link) connect(ctx context.Context, login any) (*frame, *Error) {
 	return nil, &Error{CodeTimeout, "no connection in time: " + l.err.Reason, ctx.Err()}
 }
 
+// isBusy: the server itself has failed, or the queue has as many clients as it allows.
 func isBusy(code int) bool { return code/100 == 5 || code == 620 }
 
 // backOff is false if ctx ends first.
