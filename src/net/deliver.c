@@ -58,8 +58,7 @@ bytes_to_convert(const struct conn *c, const struct parcel *parcel)
         return call_received_bytes(CONTAINER_OF(parcel, const struct call, parcel));
     if (parcel->kind != PARCEL_DELIVERY || c->door->protocol->keeps_deliveries)
         return 0;
-    const struct delivery *d = CONTAINER_OF(parcel, const struct delivery, parcel);
-    return d->fields.type == BODY_AMQP ? d->fields.body_size : 0;
+    return delivery_foreign_bytes(CONTAINER_OF(parcel, const struct delivery, parcel));
 }
 
 /* The answer to a call does not wait: its leases run. */
@@ -203,8 +202,8 @@ deliver_backlog(struct conn *c)
 static void
 forget_bytes(struct conn *c, struct request *r)
 {
-    size_t *unanswered = &c->stream.unanswered_bytes;
-    *unanswered -= r->charged_bytes < *unanswered ? r->charged_bytes : *unanswered;
+    assert(r->charged_bytes <= c->stream.unanswered_bytes);
+    c->stream.unanswered_bytes -= r->charged_bytes;
     r->charged_bytes = 0;
     conn_share_unanswered(c);
 }

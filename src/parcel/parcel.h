@@ -416,6 +416,13 @@ struct delivery {
     uint32_t charge_bytes;
 };
 
+/* How much of its body is in the encoding of one door, which the others have to convert. */
+static inline size_t
+delivery_foreign_bytes(const struct delivery *d)
+{
+    return d->fields.type == BODY_AMQP ? d->fields.body_size : 0;
+}
+
 /* Of a dead letter. A struct of its own, because allocating and freeing more than 120
  * bytes would cost every delivery more. */
 struct dead_delivery {

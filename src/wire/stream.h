@@ -7,6 +7,7 @@
 
 #include "wire/output.h"
 
+#include <assert.h>
 #include <stdatomic.h>
 
 #define STREAM_LONG_BYTES    (3 * OUTPUT_RECORD_BYTES) /* a body that may have to wait */
@@ -113,23 +114,16 @@ stream_may_ask(const struct stream *s)
            output_unsent_bytes(&s->out) + s->expected_bytes < s->coming_end;
 }
 
-/* A request goes to the broker that occupies size bytes, and its reply will be about
- * expected bytes. For parcels that are no struct request: stream_ask() does it itself. */
-static inline void
-stream_count_request(struct stream *s, size_t size, size_t expected)
-{
-    s->unanswered_requests++;
-    s->unanswered_bytes += size;
-    s->expected_bytes += expected;
-}
-
-/* The reply is here. For a struct request the sockets have done it before give(). */
+/* The reply is here: the request that stream_ask() counted, once. The sockets do it before
+ * give(). */
 static inline void
 stream_count_reply(struct stream *s, size_t size, size_t expected)
 {
-    s->unanswered_requests -= s->unanswered_requests > 0;
-    s->unanswered_bytes -= size < s->unanswered_bytes ? size : s->unanswered_bytes;
-    s->expected_bytes -= expected < s->expected_bytes ? expected : s->expected_bytes;
+    assert(s->unanswered_requests > 0);
+    assert(size <= s->unanswered_bytes && expected <= s->expected_bytes);
+    s->unanswered_requests--;
+    s->unanswered_bytes -= size;
+    s->expected_bytes -= expected;
 }
 
 /* Sends a request, that is no login, to the broker; takes it. size: of what it was made
@@ -139,7 +133,9 @@ stream_ask(struct stream *s, struct request *r, size_t size, uint32_t expected)
 {
     r->charged_bytes = (uint32_t)(size + STREAM_REQUEST_BYTES);
     r->expected_bytes = expected;
-    stream_count_request(s, r->charged_bytes, expected);
+    s->unanswered_requests++;
+    s->unanswered_bytes += r->charged_bytes;
+    s->expected_bytes += expected;
     mail_chain_add(&s->turn->to_core, &r->parcel.mail);
 }
 
