@@ -31,30 +31,38 @@ static _Atomic int fail_writes_after;
 static _Atomic int fail_syncs_after;
 static _Atomic int fail_errno;
 static _Atomic int writes_after_failure;
-/* Of the newest write and sync. */
+/* Of the newest write and sync of the log. */
 static _Atomic pid_t writer;
 static _Atomic pid_t syncer;
 static _Atomic unsigned sync_sleep_us;
 static _Atomic bool are_snapshots_full;
 
 static bool
-is_snapshot(int fd)
+path_has(int fd, const char *part)
 {
     char link[64];
     char path[1024] = "";
     (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-    return readlink(link, path, sizeof path - 1) > 0 &&
-           strstr(path, "/snapshots/") != NULL;
+    return readlink(link, path, sizeof path - 1) > 0 && strstr(path, part) != NULL;
+}
+
+/* Not the next segment, log/next.tmp, which a third thread makes whenever it gets to it. */
+static bool
+is_log(int fd)
+{
+    return path_has(fd, ".seg");
 }
 
 static ssize_t
 failing_pwritev(int fd, const struct iovec *iov, int count, off_t offset)
 {
-    writer = gettid();
-    if (are_snapshots_full && is_snapshot(fd)) {
+    if (are_snapshots_full && path_has(fd, "/snapshots/")) {
         errno = ENOSPC;
         return -1;
     }
+    if (!is_log(fd))
+        return pwritev(fd, iov, count, offset);
+    writer = gettid();
     if (fail_writes_after >= 0 && fail_writes_after-- == 0) {
         errno = fail_errno;
         fail_writes_after = 0;
@@ -67,6 +75,8 @@ failing_pwritev(int fd, const struct iovec *iov, int count, off_t offset)
 static int
 failing_fdatasync(int fd)
 {
+    if (!is_log(fd))
+        return fdatasync(fd);
     syncer = gettid();
     usleep(sync_sleep_us);
     if (fail_syncs_after >= 0 && fail_syncs_after-- == 0) {
