@@ -33,6 +33,15 @@ void diskrig_close(struct diskrig *g, bool is_clean);
 /* Runs until everything submitted is applied and nothing more comes, or it failed. */
 void diskrig_settle(struct diskrig *g);
 void diskrig_poll(struct diskrig *g, int wait_ms);
+/* Runs until what another thread does has made the condition true; fails after ten seconds.
+ * Few, long polls: each is a ms of the rig's clock. */
+#define diskrig_await(g, condition)                                                    \
+    do {                                                                               \
+        for (int polls_ = 0; !(condition); polls_++) {                                 \
+            ck_assert_msg(polls_ < 500, "%s", #condition);                             \
+            diskrig_poll(g, 20);                                                       \
+        }                                                                              \
+    } while (0)
 uint64_t diskrig_submit(struct diskrig *g, size_t size, bool is_sync);
 uint64_t diskrig_last(struct diskrig *g);
 void diskrig_snapshot(struct diskrig *g, size_t size);

@@ -182,8 +182,7 @@ START_TEST(a_snapshot_is_stored_trims_and_comes_back)
     diskrig_settle(&g);
     diskrig_snapshot(&g, 100);
     diskrig_settle(&g);
-    usleep(50000);
-    ck_assert_uint_eq(diskrig_count(&g, "snapshots"), 1); /* the older one is gone */
+    diskrig_await(&g, diskrig_count(&g, "snapshots") == 1); /* the older one is gone */
     ck_assert_uint_gt(before, 30);
     struct rlog_status s;
     rlog_get_status(g.r, &s);

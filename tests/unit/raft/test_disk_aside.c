@@ -208,7 +208,7 @@ START_TEST(it_stays_so_until_the_gate_opens_and_no_longer)
     leader_ends_at(8, 3);
     append(3, 4, 3, 4, 8);
     diskrig_settle(&g);
-    ck_assert(!status().is_gated);
+    diskrig_await(&g, !status().is_gated); /* it opens with their sync */
     diskrig_close(&g, false);
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     ck_assert(!disk_is_rejoining(g.disk) && !disk_is_crashed(g.disk));

@@ -37,31 +37,34 @@ copy_begin(void)
     diskrig_copy(&copy, &g);
 }
 
-/* Three records, unsynced, in the segment of this start; returns where it ends. */
+/* The record is not synced. Gives the segment of this start, and where its records end. */
 static size_t
-three_records(char name[64])
+die_after_a_record(char name[64])
 {
     diskrig_submit(&g, 100, false);
     diskrig_settle(&g);
-    usleep(1000);
-    unsigned n = diskrig_count(&g, "log");
-    ck_assert(diskrig_name(&g, "log", n - 2, name)); /* the last but the spare one */
+    diskrig_close(&g, false); /* no thread changes the directory any more */
+    ck_assert(diskrig_name(&g, "log", 1, name)); /* after that of init */
+    struct segment_head head;
+    struct record_head h;
     size_t size;
+    size_t end = SEGMENT_HEAD_BYTES;
     uint8_t *data = diskrig_read(&g, name, &size);
-    while (size > 0 && data[size - 1] == 0)
-        size--;
+    ck_assert_int_eq(segment_head_get(data, &head), ST_OK);
+    while (record_head_get(data + end, head.salt, &h) && h.type != RECORD_MARK)
+        end += record_bytes(h.size);
     mem_free(data);
-    return (size + 7) & ~(size_t)7;
+    return end;
 }
 
 START_TEST(a_tail_torn_at_any_byte_is_cut)
 {
     char name[64];
-    size_t end = three_records(name);
+    size_t end = die_after_a_record(name);
     size_t size;
     uint8_t *data = diskrig_read(&g, name, &size);
     size_t last_record = end - record_bytes(100);
-    uint64_t last = diskrig_last(&g);
+    uint64_t last = g.applied;
     /* What follows the last synced record may be anything after a crash. */
     for (size_t cut = last_record; cut <= end; cut++) {
         copy_begin();
@@ -86,7 +89,7 @@ START_TEST(after_a_crash_anything_behind_the_last_sync_is_cut)
         diskrig_submit(&g, 100, false);
     for (int i = 0; i < 3; i++)
         diskrig_poll(&g, 1);
-    size_t end = three_records(name);
+    size_t end = die_after_a_record(name);
     size_t size;
     uint8_t *data = diskrig_read(&g, name, &size);
     /* The second of them is gone, the later ones came through. */
@@ -190,8 +193,7 @@ START_TEST(a_clean_stop_knows_where_the_log_ends)
     diskrig_submit(&g, 100, false);
     diskrig_settle(&g);
     diskrig_close(&g, true);
-    unsigned n = diskrig_count(&g, "log");
-    ck_assert(diskrig_name(&g, "log", n - 2, name));
+    ck_assert(diskrig_name(&g, "log", 1, name)); /* after that of init */
     size_t size;
     uint8_t *data = diskrig_read(&g, name, &size);
     memset(data + SEGMENT_HEAD_BYTES, 0, size - SEGMENT_HEAD_BYTES);
@@ -272,7 +274,7 @@ START_TEST(a_log_behind_a_missing_snapshot_is_refused)
     diskrig_settle(&g);
     diskrig_snapshot(&g, 1000);
     diskrig_settle(&g);
-    usleep(100000);
+    diskrig_await(&g, diskrig_count(&g, "snapshots") == 1);
     diskrig_close(&g, true);
     ck_assert(diskrig_name(&g, "snapshots", 0, name));
     snprintf(full, sizeof full, "%s/%s", g.dir, name);

@@ -4,6 +4,7 @@
 #include "tests/unit/raft/suites.h"
 
 #include "base/mem.h"
+#include "raft/disk/inside.h"
 #include "raft/rlog_disk.h"
 
 #include <check.h>
@@ -21,7 +22,8 @@ static _Atomic bool is_full;
 static _Atomic bool is_segment_full; /* also what has been allocated */
 static _Atomic bool is_image_full;   /* but for what the reserve gives */
 static _Atomic int reserve_files_kept;
-static _Atomic int sync_delay_ms;
+static _Atomic bool is_sync_held; /* of the log */
+static _Atomic int syncs_held;
 
 static bool
 is_named(int fd, const char *end)
@@ -83,8 +85,9 @@ my_fallocate(int fd, int mode, off_t offset, off_t size)
 static int
 my_fdatasync(int fd)
 {
-    if (sync_delay_ms > 0 && is_named(fd, ".seg"))
-        usleep((useconds_t)sync_delay_ms * 1000);
+    if (is_sync_held && is_named(fd, ".seg"))
+        for (syncs_held++; is_sync_held;)
+            usleep(1000);
     return fdatasync(fd);
 }
 
@@ -131,8 +134,8 @@ wait_for_reserve(void)
 static void
 setup(void)
 {
-    is_full = is_segment_full = is_image_full = false;
-    sync_delay_ms = 0;
+    is_full = is_segment_full = is_image_full = is_sync_held = false;
+    syncs_held = 0;
     reserve_files_kept = 0;
     diskrig_init(&g);
     g.sys = &sys;
@@ -158,10 +161,10 @@ use_up(void)
         for (int k = 0; k < 10; k++)
             diskrig_poll(&g, 1);
     }
+    diskrig_await(&g, reserve_files() == 0);
     for (int k = 0; k < 200; k++)
         diskrig_poll(&g, 1);
     ck_assert_int_eq(g.fatal, ST_OK);
-    ck_assert_uint_eq(reserve_files(), 0);
     ck_assert_uint_lt(g.applied, diskrig_last(&g));
     return g.applied;
 }
@@ -351,33 +354,30 @@ START_TEST(boot_is_written_over_when_there_is_no_room_beside_it)
 }
 END_TEST
 
-START_TEST(a_sync_of_over_a_second_is_seen_while_it_runs_and_after)
+/* The longest since the last look; diskrig_poll() looks too. */
+static uint64_t
+busy_ms(void)
 {
     struct rlog_disk *disk = disk_rlog(g.disk);
     struct rlog_disk_health health;
     disk->ops->health(disk->ctx, &health);
-    disk->ops->health(disk->ctx, &health);
-    ck_assert_uint_lt(health.busy_ms, 1000);
-    sync_delay_ms = 1500;
+    return health.busy_ms;
+}
+
+START_TEST(a_sync_of_over_a_second_is_seen_while_it_runs_and_after)
+{
+    diskrig_await(&g, busy_ms() < 1000);
+    is_sync_held = true;
     diskrig_submit(&g, 10, true);
-    usleep(1800000);
-    disk->ops->health(disk->ctx, &health);
-    ck_assert_uint_ge(health.busy_ms, 1500); /* it has ended */
-    diskrig_settle(&g);
-    disk->ops->health(disk->ctx, &health);
-    disk->ops->health(disk->ctx, &health);
-    ck_assert_uint_lt(health.busy_ms, 1000);
-    diskrig_submit(&g, 10, true);
-    uint64_t seen_ms = 0;
-    for (int i = 0; i < 2000 && seen_ms < 1000; i++) {
-        diskrig_poll(&g, 2);
-        disk->ops->health(disk->ctx, &health);
-        seen_ms = health.busy_ms;
-    }
-    ck_assert_uint_ge(seen_ms, 1000);
-    ck_assert_uint_lt(seen_ms, 1500); /* it still runs */
-    sync_delay_ms = 0;
-    diskrig_settle(&g);
+    diskrig_await(&g, syncs_held > 0);
+    sleep(1);
+    ck_assert_uint_ge(busy_ms(), 1000);
+    is_sync_held = false;
+    while (g.disk->busy_since_us[DISK_BUSY_WRITER] != 0 ||
+           g.disk->busy_since_us[DISK_BUSY_SYNCER] != 0)
+        usleep(1000);
+    ck_assert_uint_ge(busy_ms(), 1000);
+    diskrig_await(&g, busy_ms() < 1000);
 }
 END_TEST
 

@@ -6,6 +6,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "raft/offline/init.h"
+#include "raft/rlog_int.h"
 #include "raft/wire.h"
 #include "tests/unit/raft/rig.h"
 
@@ -182,10 +183,8 @@ START_TEST(an_install_goes_past_what_waits_for_room)
     offer_at(last + 1000);
     for (unsigned n = 0; n < CHUNKS; n++)
         chunk_of(n, last + 1000);
-    for (int i = 0; i < 500 && status().snapshot_index != last + 1000; i++)
-        diskrig_poll(&g, 2);
+    diskrig_await(&g, status().snapshot_index == last + 1000);
     ck_assert_int_eq(g.fatal, ST_OK);
-    ck_assert_uint_eq(status().snapshot_index, last + 1000);
     append(3, last + 1000, 3, 5, last + 1005);
     diskrig_settle(&g);
     ck_assert_uint_eq(g.applied, last + 1005);
@@ -257,6 +256,8 @@ START_TEST(a_node_that_dies_anywhere_in_the_install_has_the_one_or_the_other)
             chunk(n);
         for (int i = 0; i < polls && status().snapshot_index == 0; i++)
             diskrig_poll(&g, i % 3);
+        if (polls == 39) /* however slow the disk is */
+            wait_for_install();
         restart();
         if (status().snapshot_index == 1000) {
             ck_assert_uint_eq(status().last_index, 1000);
@@ -282,8 +283,7 @@ START_TEST(a_transfer_with_the_wrong_bytes_is_refused_and_can_be_repeated)
     image[IMAGE_BYTES / 2] ^= 1; /* each chunk is right, the whole is not */
     for (unsigned n = 0; n < CHUNKS; n++)
         chunk(n);
-    for (int i = 0; i < 50; i++)
-        diskrig_poll(&g, 2);
+    diskrig_await(&g, !g.r->incoming.is_active);
     ck_assert_int_eq(g.fatal, ST_OK);
     ck_assert_uint_eq(status().snapshot_index, 0);
     image[IMAGE_BYTES / 2] ^= 1;
