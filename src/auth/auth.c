@@ -266,10 +266,9 @@ hand_out(struct auth *a, struct attempt *t)
 static struct attempt *
 next_attempt(struct auth *a)
 {
-    bool may_be_noisy = a->handed_count < WORKERS;
-    bool is_noisy = may_be_noisy && a->handed_count > 0 && a->noisy_count == 0;
+    bool is_noisy = a->handed_count > 0 && a->noisy_count == 0;
     struct attempt *t = attempts_take(&a->attempts, is_noisy);
-    if (t == NULL && may_be_noisy) {
+    if (t == NULL && (is_noisy || a->handed_count < WORKERS)) {
         is_noisy = !is_noisy;
         t = attempts_take(&a->attempts, is_noisy);
     }

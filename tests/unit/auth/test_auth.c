@@ -270,17 +270,17 @@ END_TEST
 
 START_TEST(those_that_guess_are_answered_though_calm_ones_keep_coming)
 {
-    uint16_t next = 100;
+    s = secret_of("ann", "right", 0); /* so the results come one by one */
     guess(1, 0);
     expect(0, AUTH_BAD);
     for (uint64_t i = 1; i <= 3; i++)
         guess(1, i);
-    for (unsigned seen = 0; seen < 3;) {
+    for (unsigned seen = 0, next = 100; seen < 3;) {
         for (int i = 0; i < 5; i++, next++)
-            guess(next, next);      /* each from an address of its own */
-        now_ms += THROTTLE_MOST_MS; /* nothing is kept back */
+            guess((uint16_t)next, next); /* each from an address of its own */
+        now_ms += THROTTLE_MOST_MS;      /* nothing is kept back */
         seen += result().conn <= 3;
-        ck_assert_uint_lt(next, 500);
+        ck_assert_uint_lt(next, 300);
     }
 }
 END_TEST
