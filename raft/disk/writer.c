@@ -225,7 +225,8 @@ ask_syncer(struct writer *w)
 }
 
 /* After the last record, when nothing waits: up to where everything is synced. The
- * next record goes over it. It is what tells a damaged last record from a torn one. */
+ * next record goes over it. It is what tells a damaged last record from a torn one.
+ * Without room it is left out, as if the node had died just before. */
 static void
 write_mark(struct writer *w)
 {
@@ -236,7 +237,8 @@ write_mark(struct writer *w)
     struct record_head mark = {
         .type = RECORD_MARK, .number = w->number, .synced = w->number};
     record_head_put(head, &mark, w->salt);
-    if (disk_write_at(&w->d->sys, w->fd, head, sizeof head, w->offset) != 0)
+    if (disk_write_at(&w->d->sys, w->fd, head, sizeof head, w->offset) != 0 &&
+        disk_errno_status(errno) != ST_FULL)
         fail(w, "writing the log");
 }
 

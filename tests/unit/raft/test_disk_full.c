@@ -21,6 +21,8 @@ static struct diskrig g;
 static _Atomic bool is_full;
 static _Atomic bool is_segment_full; /* also what has been allocated */
 static _Atomic bool is_image_full;   /* but for what the reserve gives */
+static _Atomic bool are_marks_full;
+static _Atomic int marks_refused;
 static _Atomic int reserve_files_kept;
 static _Atomic bool is_sync_held; /* of the log */
 static _Atomic int syncs_held;
@@ -64,7 +66,10 @@ has_room_for(int fd)
 static ssize_t
 my_pwritev(int fd, const struct iovec *iov, int count, off_t offset)
 {
-    if (!has_room_for(fd)) {
+    bool is_refused_mark = are_marks_full && count == 1 &&
+                           iov->iov_len == RECORD_HEAD_BYTES && is_named(fd, ".seg");
+    marks_refused += is_refused_mark;
+    if (is_refused_mark || !has_room_for(fd)) {
         errno = ENOSPC;
         return -1;
     }
@@ -134,8 +139,8 @@ wait_for_reserve(void)
 static void
 setup(void)
 {
-    is_full = is_segment_full = is_image_full = is_sync_held = false;
-    syncs_held = 0;
+    is_full = is_segment_full = is_image_full = are_marks_full = is_sync_held = false;
+    syncs_held = marks_refused = 0;
     reserve_files_kept = 0;
     diskrig_init(&g);
     g.sys = &sys;
@@ -354,6 +359,23 @@ START_TEST(boot_is_written_over_when_there_is_no_room_beside_it)
 }
 END_TEST
 
+/* Where each write needs new room, as on btrfs and ZFS. */
+START_TEST(no_room_for_the_mark_of_a_sync_is_not_the_end)
+{
+    are_marks_full = true;
+    diskrig_submit(&g, 100, true);
+    diskrig_await(&g, marks_refused > 0);
+    uint64_t last = diskrig_submit(&g, 100, true);
+    diskrig_settle(&g);
+    ck_assert_int_eq(g.fatal, ST_OK);
+    ck_assert_uint_eq(g.applied, last);
+    diskrig_close(&g, true);
+    are_marks_full = false; /* an empty record looks like one */
+    ck_assert_int_eq(diskrig_open(&g), ST_OK);
+    ck_assert_uint_eq(g.applied, last + 1);
+}
+END_TEST
+
 /* The longest since the last look; diskrig_poll() looks too. */
 static uint64_t
 busy_ms(void)
@@ -411,6 +433,7 @@ suite_disk_full(void)
     tcase_add_test(t, a_snapshot_takes_room_from_the_reserve);
     tcase_add_test(t, a_snapshot_without_room_is_given_up_and_the_old_one_stays);
     tcase_add_test(t, boot_is_written_over_when_there_is_no_room_beside_it);
+    tcase_add_test(t, no_room_for_the_mark_of_a_sync_is_not_the_end);
     tcase_add_test(t, a_sync_of_over_a_second_is_seen_while_it_runs_and_after);
     tcase_add_test(t, a_reserve_of_another_size_is_made_anew);
     suite_add_tcase(s, t);
