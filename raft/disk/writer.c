@@ -444,7 +444,8 @@ run_waiting(struct writer *w, bool is_idle)
         if (next == NULL)
             w->last = &w->first;
     }
-    if (!flush(w))
+    /* No second try for a job that waits: were there room now, nothing would wake it. */
+    if ((w->first != NULL && w->is_stuck) || !flush(w))
         return;
     if (w->wanted > w->synced && (w->is_quitting || is_own_sync_best(w)))
         sync_segment(w);

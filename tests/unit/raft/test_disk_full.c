@@ -20,6 +20,7 @@
 static struct diskrig g;
 static _Atomic bool is_full;
 static _Atomic bool is_segment_full; /* also what has been allocated */
+static _Atomic bool is_last_refusal; /* of that: then there is room */
 static _Atomic bool is_image_full;   /* but for what the reserve gives */
 static _Atomic bool are_marks_full;
 static _Atomic int marks_refused;
@@ -57,8 +58,11 @@ has_room_for(int fd)
 {
     if (is_full && is_named(fd, "boot.tmp"))
         return false;
-    if (is_segment_full && is_named(fd, ".seg"))
+    if (is_segment_full && is_named(fd, ".seg")) {
+        if (is_last_refusal)
+            is_segment_full = false;
         return false;
+    }
     return !is_image_full || !is_named(fd, "local.tmp") ||
            (int)reserve_files() <= reserve_files_kept;
 }
@@ -140,6 +144,7 @@ static void
 setup(void)
 {
     is_full = is_segment_full = is_image_full = are_marks_full = is_sync_held = false;
+    is_last_refusal = false;
     syncs_held = marks_refused = 0;
     reserve_files_kept = 0;
     diskrig_init(&g);
@@ -359,6 +364,22 @@ START_TEST(boot_is_written_over_when_there_is_no_room_beside_it)
 }
 END_TEST
 
+START_TEST(what_waits_goes_on_when_room_comes_just_after_a_refusal)
+{
+    for (int i = 0; i < 200;
+         i++) /* a sync or a mark that is due would wake the writer */
+        diskrig_poll(&g, 1);
+    is_segment_full = true;
+    diskrig_submit(&g, 100, false);
+    diskrig_await(&g, g.disk->is_starved);
+    uint64_t last = diskrig_submit(&g, 100, true);
+    for (int i = 0; i < 200; i++) /* and so would these jobs, if they came late */
+        diskrig_poll(&g, 1);
+    is_last_refusal = true;
+    diskrig_await(&g, g.applied == last);
+}
+END_TEST
+
 /* Where each write needs new room, as on btrfs and ZFS. */
 START_TEST(no_room_for_the_mark_of_a_sync_is_not_the_end)
 {
@@ -433,6 +454,7 @@ suite_disk_full(void)
     tcase_add_test(t, a_snapshot_takes_room_from_the_reserve);
     tcase_add_test(t, a_snapshot_without_room_is_given_up_and_the_old_one_stays);
     tcase_add_test(t, boot_is_written_over_when_there_is_no_room_beside_it);
+    tcase_add_test(t, what_waits_goes_on_when_room_comes_just_after_a_refusal);
     tcase_add_test(t, no_room_for_the_mark_of_a_sync_is_not_the_end);
     tcase_add_test(t, a_sync_of_over_a_second_is_seen_while_it_runs_and_after);
     tcase_add_test(t, a_reserve_of_another_size_is_made_anew);
