@@ -256,8 +256,10 @@ diskrig_poll(struct diskrig *g, int wait_ms)
 void
 diskrig_settle(struct diskrig *g)
 {
-    for (int quiet = 0; quiet < 5 && g->fatal == ST_OK;) {
+    for (int quiet = 0, polls = 0; quiet < 5 && g->fatal == ST_OK; polls++) {
         struct rlog_status s;
+        if (polls == 60000)
+            ck_abort_msg("the disk does not settle");
         diskrig_poll(g, 2);
         rlog_get_status(g->r, &s);
         struct disk_status ds;
