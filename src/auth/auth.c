@@ -6,7 +6,7 @@
  *
  * Only ready and done are shared with the workers, under one mutex that is held for
  * moments; scrypt runs outside it. No more is handed to the workers than they can do at
- * once, and AHEAD of calm ones, so the order is decided as late as possible, and those
+ * once, and AHEAD more, so the order is decided as late as possible, and those
  * whose connection is gone by then cost nothing. */
 #include "auth/auth.h"
 

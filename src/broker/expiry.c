@@ -149,7 +149,7 @@ expire_dead(struct broker *b, struct part *part)
     return is_done;
 }
 
-/* --- One by one: a message's own time to live, and retention after a redrive --- */
+/* --- One by one: a message's own time to live, and retention from a redriven one on --- */
 
 void
 expiry_remove(struct broker *b, struct part *part, struct message *m)

@@ -52,7 +52,7 @@ function retryDialog(queue, group, total) {
       h(
         "li",
         `${count(offered, "message goes", "messages go")} back to the queue`,
-        queue.waiting > 0 && `, after the ${number(queue.waiting)} waiting now`,
+        queue.waiting > 0 && `, in line behind the ${number(queue.waiting)} waiting now`,
         ".",
         isRun && " So do any that die before you start.",
       ),

@@ -173,7 +173,7 @@ take_off(struct conn *c)
     return parcel;
 }
 
-/* Any one message may be longer, if nothing waits after it. */
+/* Any one message may be longer, if the backlog is empty. */
 static bool
 is_too_much(const struct conn *c)
 {

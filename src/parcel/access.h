@@ -37,7 +37,7 @@ enum access_right {
 
 struct access_rule {
     uint8_t pattern_size;
-    bool is_prefix; /* a * was after it */
+    bool is_prefix; /* it ended with * */
     uint8_t rights; /* bits */
     char pattern[ACCESS_PATTERN_BYTES];
 };

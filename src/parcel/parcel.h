@@ -149,7 +149,7 @@ publish_labels(const struct publish_fields *publish)
 enum outcome {
     OUTCOME_REJECT, /* a dead letter, or gone: on-reject */
     OUTCOME_ACK,
-    OUTCOME_RELEASE, /* it waits again, after the others */
+    OUTCOME_RELEASE, /* it waits again, last in the line */
     OUTCOME_UNSEEN,  /* its door could not send it: it waits again as if never given */
 };
 

@@ -9,7 +9,7 @@
 /* Never changed: another one takes its place. */
 struct kept_access {
     struct tree_node in_access;  /* state->access, by id */
-    struct record_access fields; /* of what stands after it */
+    struct record_access fields; /* of what stands in bytes[] */
     uint8_t bytes[];
 };
 

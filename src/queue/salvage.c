@@ -1,4 +1,4 @@
-/* Salvage: which records of a damaged entry are whole.
+/* Salvage: whether only bodies are damaged in an entry.
  *
  * Only publish records have checksums of their own. But the checksum of the whole can
  * be worked out from that of each piece, and a publish record says what the checksum of

@@ -106,7 +106,7 @@ read_file(void *ctx,
     return n == 0 ? ST_NOTFOUND : st;
 }
 
-/* XFS keeps as much room again after a file that grows, for minutes, unless it is told
+/* XFS keeps as much room again past the end of a file that grows, for minutes, unless it is told
  * where the end is. The archives would be dropped for that room. */
 static bool
 free_beyond_end(int fd)

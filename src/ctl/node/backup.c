@@ -202,7 +202,7 @@ download(struct download *d, const struct options *o, const char *const words[2]
     return code == CTL_DONE ? receive_end(d) : code;
 }
 
-/* After the backup, which may be another file since it was cut. */
+/* Appended to the backup, which may be another file since it was cut. */
 static enum ctl_exit
 download_archives(struct download *d)
 {

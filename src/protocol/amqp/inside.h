@@ -294,7 +294,7 @@ struct amqp_frame amqp_frame_begin(struct amqp *a,
                                    const struct amqp_session *session,
                                    uint8_t performative);
 void amqp_frame_end(const struct amqp_frame *frame, uint32_t fields);
-/* A payload was written after its end. */
+/* A payload was appended to it. */
 void amqp_frame_extend(const struct amqp_frame *frame);
 
 void amqp_say_open(struct amqp *a);

@@ -32,7 +32,7 @@ void hash_hmac(struct hasher *h,
                struct slice key,
                struct slice data,
                uint8_t out[SHA256_BYTES]);
-/* Two lower-case digits a byte, into out, or after it. */
+/* Two lower-case digits a byte, into out, or appended to it. */
 void hash_write_hex(struct slice digest, uint8_t *out);
 void hash_put_hex(struct bytes *out, struct slice digest);
 

@@ -60,7 +60,7 @@ struct asking {
     struct slice queue; /* that it is about; empty for ListQueues */
     bool is_fifo;       /* by its name */
     uint32_t wanted;    /* for struct sqs_notes */
-    struct bytes more;  /* after it; freed by the door */
+    struct bytes more;  /* appended to the notes; freed by the door */
 };
 
 struct answering {

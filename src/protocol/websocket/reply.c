@@ -225,7 +225,7 @@ put_usage(const struct reply *reply, const struct reply_names *names, struct byt
     bytes_put_u8(out, '"');
 }
 
-/* Whether there may be more, after which message. */
+/* Whether there may be more, and the message to go on from. */
 static void
 put_rest(const struct reply *reply, struct bytes *out)
 {

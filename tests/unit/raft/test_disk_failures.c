@@ -85,7 +85,7 @@ failing_fdatasync(int fd)
         writes_after_failure++;
         return -1;
     }
-    return fdatasync(fd);
+    return 0; /* a real one takes as long as the machine likes */
 }
 
 static int
