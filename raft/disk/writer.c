@@ -270,15 +270,16 @@ rotate(struct writer *w, struct disk_job *job)
     struct disk_job **at = &w->ready;
     if (!flush(w))
         return false;
+    /* The old segment is whole before the new one is used: so a bad record in it is
+     * damage as soon as there is one in a later segment. And before it is waited for,
+     * which on a full disk may be long. */
+    sync_segment(w);
     while (*at != NULL && (*at)->segment != job->segment)
         at = (struct disk_job **)&(*at)->mail.next;
     if (*at == NULL)
         return is_failed(w);
     struct disk_job *ready = *at;
     *at = (struct disk_job *)ready->mail.next;
-    /* The old segment is whole before the new one is used: so a bad record in it is
-     * damage as soon as there is one in a later segment. */
-    sync_segment(w);
     if (w->fd >= 0)
         close(w->fd);
     w->fd = ready->fd;

@@ -80,8 +80,8 @@ take_no_more(struct consumer *c)
     holding_forget_all(&c->holding, HELD_WAITING);
 }
 
-/* Less as the end nears: a message that is taken and not handled goes back after all
- * the others. A session has room for one at least. */
+/* Less as the end nears: a message that is taken and not handled goes back to the end
+ * of the line. A session has room for one at least. */
 static uint64_t
 wanted_capacity(const struct consumer *c)
 {

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "raft/disk/inside.h"
 #include "raft/rlog_disk.h"
+#include "raft/rlog_int.h"
 
 #include <check.h>
 #include <errno.h>
@@ -364,6 +365,13 @@ START_TEST(boot_is_written_over_when_there_is_no_room_beside_it)
 }
 END_TEST
 
+START_TEST(what_is_written_is_synced_while_the_next_segment_has_no_room)
+{
+    (void)use_up();
+    diskrig_await(&g, g.r->synced == g.r->stored);
+}
+END_TEST
+
 START_TEST(what_waits_goes_on_when_room_comes_just_after_a_refusal)
 {
     for (int i = 0; i < 200;
@@ -454,6 +462,7 @@ suite_disk_full(void)
     tcase_add_test(t, a_snapshot_takes_room_from_the_reserve);
     tcase_add_test(t, a_snapshot_without_room_is_given_up_and_the_old_one_stays);
     tcase_add_test(t, boot_is_written_over_when_there_is_no_room_beside_it);
+    tcase_add_test(t, what_is_written_is_synced_while_the_next_segment_has_no_room);
     tcase_add_test(t, what_waits_goes_on_when_room_comes_just_after_a_refusal);
     tcase_add_test(t, no_room_for_the_mark_of_a_sync_is_not_the_end);
     tcase_add_test(t, a_sync_of_over_a_second_is_seen_while_it_runs_and_after);

@@ -130,10 +130,8 @@ status(void)
 static void
 wait_for_install(void)
 {
-    for (int i = 0; i < 2000 && status().snapshot_index != 1000; i++)
-        diskrig_poll(&g, 2);
+    diskrig_await(&g, status().snapshot_index == 1000);
     ck_assert_int_eq(g.fatal, ST_OK);
-    ck_assert_uint_eq(status().snapshot_index, 1000);
 }
 
 static void
