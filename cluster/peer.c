@@ -61,7 +61,7 @@ struct peer {
     bool has_last;
     bool is_down_owed;
     bool was_refused;   /* of the loss that is owed */
-    bool has_waited;    /* the verdict's time has passed once */
+    uint8_t looks;      /* turns of the loop since the verdict's time has passed */
     bool is_dropping;   /* the queue is full; said once */
     uint32_t cut_tries; /* dials that may still be cut after a loss */
     uint32_t rushes;    /* left in this period */
@@ -104,13 +104,13 @@ report_down(struct peer *p)
 }
 
 /* This process may have stood still, and the answer to the dial be there unread: the
- * loop looks at its sockets once more. */
+ * loop looks at its sockets once more, and a link tells what it saw there a turn later. */
 static void
 on_verdict(uv_timer_t *timer)
 {
     struct peer *p = timer->data;
-    if (p->state == PEER_DIALLING && !p->was_refused && !p->has_waited) {
-        p->has_waited = true;
+    if (p->state == PEER_DIALLING && !p->was_refused && p->looks < 2) {
+        p->looks++;
         uv_timer_start(&p->verdict, on_verdict, 1, 0);
         return;
     }
@@ -123,7 +123,7 @@ owe_down(struct peer *p, bool was_refused, uint64_t delay_ms)
 {
     p->is_down_owed = true;
     p->was_refused = was_refused;
-    p->has_waited = false;
+    p->looks = 0;
     uv_timer_start(&p->verdict, on_verdict, delay_ms, 0);
 }
 
