@@ -64,10 +64,11 @@ START_TEST(plain_http_is_closed_at_once)
 }
 END_TEST
 
+/* Or fewer: the count may have caught dials to the node that is not there. */
 static bool
 has_open(void *ctx)
 {
-    return rig_open_fds() == *(int *)ctx;
+    return rig_open_fds() <= *(int *)ctx;
 }
 
 START_TEST(random_bytes_are_closed_and_leave_nothing)

@@ -287,6 +287,13 @@ is_marker_there(void *ctx)
     return t->last == 1000;
 }
 
+static bool
+is_queue_drained(void *ctx)
+{
+    const struct tally *t = ctx;
+    return t->arrived >= (LIMIT_PEER_QUEUE_BYTES >> 20) - 2;
+}
+
 START_TEST(a_full_queue_drops_whole_frames_only)
 {
     struct tally t = {0};
@@ -308,7 +315,7 @@ START_TEST(a_full_queue_drops_whole_frames_only)
         cluster_flush(rig.nodes[1].cluster);
     }
     blob_put(rest);
-    rig_idle(&rig, 300);
+    ck_assert(rig_run(&rig, 20000, is_queue_drained, &t));
     struct blob *b = blob_new(1u << 20);
     memset(b->data, 0x5a, b->size);
     put_u64(b->data, 1000);
@@ -316,7 +323,6 @@ START_TEST(a_full_queue_drops_whole_frames_only)
     blob_put(b);
     ck_assert(rig_run(&rig, 20000, is_marker_there, &t));
     ck_assert(!t.is_wrong);
-    ck_assert_uint_ge(t.arrived, (LIMIT_PEER_QUEUE_BYTES >> 20) - 2);
     ck_assert_uint_lt(t.arrived, 120);
     ck_assert_uint_eq(rig.nodes[1].downs[2], 0);
 }

@@ -101,6 +101,13 @@ close_cluster(struct rig_node *n, uint64_t peer, uint8_t kind, struct blob *body
     n->cluster = NULL;
 }
 
+static bool
+is_two_down(void *ctx)
+{
+    (void)ctx;
+    return rig.nodes[1].downs[2] > 0;
+}
+
 START_TEST(the_cluster_may_be_closed_inside_a_frame)
 {
     unsigned two = 2;
@@ -109,6 +116,7 @@ START_TEST(the_cluster_may_be_closed_inside_a_frame)
     cluster_send_user(rig.nodes[1].cluster, 2, 64, slice_from_text("end"));
     cluster_send_user(rig.nodes[1].cluster, 2, 64, slice_from_text("end"));
     ck_assert(rig_run(&rig, 1000, has_frame, &two));
+    ck_assert(rig_run(&rig, 1000, is_two_down, NULL));
     rig_idle(&rig, 50);
     ck_assert_uint_eq(rig.nodes[2].frames, 1);
     ck_assert_uint_eq(rig.nodes[1].downs[2], 1);

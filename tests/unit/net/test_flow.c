@@ -168,9 +168,9 @@ START_TEST(large_requests_stall_by_their_bytes)
         test_nap();
     ck_assert_uint_le(rig_read(&rig, &rig.held_count), most);
     rig_release(&rig);
+    join_sender(&sender); /* one thread at a time may use the client's TLS */
     for (int i = 0; i < 200; i++)
         client_expect(&client, LOGIN_OK);
-    join_sender(&sender);
     close_all();
 }
 END_TEST
@@ -185,8 +185,8 @@ START_TEST(who_does_not_read_its_replies_is_not_read_from)
     client_send_login(&client, "publisher", "good");
     client_expect(&client, LOGIN_OK);
     send_burst(&sender);
-    expect_burst(); /* reads as slowly as its buffer lets it */
     join_sender(&sender);
+    expect_burst(); /* reads as slowly as its buffer lets it */
     ck_assert_uint_eq(rig_counts(&rig).dropped_slow_total, 0);
     close_all();
 }

@@ -234,8 +234,8 @@ START_TEST(without_descriptors_accepting_pauses_and_goes_on)
     struct rlimit low = {.rlim_cur = 128, .rlim_max = old.rlim_max};
     ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &low), 0);
     struct client waiting;
-    client_connect(&waiting, rig.port); /* accepted before the rest is taken */
-    AWAIT(rig_counts(&rig).pending_logins == 1);
+    client_connect(&waiting, rig.port);          /* accepted before the rest is taken */
+    AWAIT(rig_counts(&rig).accepted_total == 2); /* counted when that turn is over */
     int sockets[128];
     int count = 0;
     int last = socket(AF_INET, SOCK_STREAM, 0);

@@ -31,8 +31,7 @@ static void
 close_all(void)
 {
     AWAIT(rig_counts(&rig).open_clients == 0);
-    ck_assert_uint_eq(rig_counts(&rig).unread_bytes, 0);
-    ck_assert_uint_eq(rig_counts(&rig).unanswered_bytes, 0);
+    AWAIT(rig_counts(&rig).unread_bytes == 0 && rig_counts(&rig).unanswered_bytes == 0);
     rig_close(&rig);
 }
 
