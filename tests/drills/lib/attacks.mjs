@@ -31,11 +31,13 @@ async function fillWithQuotes(t) {
 
 /** Nothing is committed meanwhile, as when the disks are slow. */
 async function withoutFollowers(t, act) {
+  const began = Date.now();
   for (const { pid } of t.followers) process.kill(pid, "SIGSTOP");
   try {
     await act();
   } finally {
     for (const { pid } of t.followers) process.kill(pid, "SIGCONT");
+    t.stoppedMs += Date.now() - began;
   }
 }
 

@@ -40,6 +40,7 @@ async function behave({ urls, key }) {
 /** What an attack has to work with. Its queue is "target". */
 class Trial {
   connections = [];
+  stoppedMs = 0; // how long the attack itself kept the cluster from committing: no fault of the nodes
 
   constructor(cluster, leader) {
     this.cluster = cluster;
@@ -98,8 +99,8 @@ async function judge(trial, attack) {
   for (const node of nodes) trial.cluster.ctl(node.id, "cluster", "status");
   const grownMiB = Math.round(Math.max(...growths.map((grown) => grown())) / 1024);
   const logged = Math.round(logKiB() - logBefore);
-  const figures = `growth ${grownMiB} MiB, log ${logged} KiB, longest good request ${longestMs} ms, refused ${refusals.length} ${[...new Set(refusals)]}`.trim();
-  assert.ok(grownMiB <= (attack.growthMiB ?? GROWTH_MIB) && logged <= LOG_KIB && longestMs <= WAIT_MS && refusals.length === 0, figures);
+  const figures = `growth ${grownMiB} MiB, log ${logged} KiB, longest good request ${longestMs} ms${trial.stoppedMs ? ` (stopped for ${trial.stoppedMs})` : ""}, refused ${refusals.length} ${[...new Set(refusals)]}`.trim();
+  assert.ok(grownMiB <= (attack.growthMiB ?? GROWTH_MIB) && logged <= LOG_KIB && longestMs <= WAIT_MS + trial.stoppedMs && refusals.length === 0, figures);
   return figures;
 }
 
