@@ -134,7 +134,9 @@ run_key_rotate(struct command *command)
         return;
     struct record_access key = {.id = old->id, .rules = old->rules};
     struct bytes text = {0};
-    if (args.keep_secs > 0) {
+    if (old->secrets[0].size == 0) { /* Restored from a backup without secrets. */
+        bytes_put_text(&text, "The key had no secret, so no old secret stays valid.\n");
+    } else if (args.keep_secs > 0) {
         key.secrets[1] = old->secrets[0];
         key.until_ms = broker_cluster_time_ms(replica_broker(command->node->replica)) +
                        args.keep_secs * 1000ull;

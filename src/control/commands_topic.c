@@ -149,11 +149,11 @@ static void
 run_pause_or_resume(struct command *command)
 {
     const struct queue *q = command_find(command, KIND_SUBSCRIPTION, command->argv[2]);
-    bool is_pause = strcmp(command->argv[1], "pause") == 0;
     struct json_writer w;
     if (q == NULL ||
         !caller_needs(command, ACCESS_TO_SET, q->subscription->topic->name))
         return;
+    bool is_pause = strcmp(command->argv[1], "pause") == 0;
     unsigned code =
         broker_set_paused(replica_broker(command->node->replica), q, is_pause);
     if (code != 0) {
