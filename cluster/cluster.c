@@ -15,11 +15,9 @@
 
 #include <assert.h>
 #include <inttypes.h>
-#include <openssl/rand.h>
 #include <signal.h>
 #include <string.h>
 
-static_assert(CLUSTER_RELAY_KEY_BYTES == FRAME_RELAY_KEY, "relay key sizes differ");
 static_assert(CLUSTER_FRAME_USER == FRAME_USER_FIRST, "kinds differ");
 static_assert(CLUSTER_FEATURE_BLANK == FRAME_FEATURE_BLANK, "features differ");
 static_assert(CLUSTER_FEATURE_NEW == FRAME_FEATURE_NEW, "features differ");
@@ -227,12 +225,6 @@ cluster_peer(const struct cluster *c, uint64_t peer, struct cluster_peer_info *r
     return ST_OK;
 }
 
-const uint8_t *
-cluster_relay_key(const struct cluster *c)
-{
-    return c->own.relay_key;
-}
-
 void
 cluster_set_features(struct cluster *c, uint64_t features)
 {
@@ -358,30 +350,19 @@ cluster_close(struct cluster *c, void (*closed_cb)(void *ctx), void *ctx)
     uv_close((uv_handle_t *)&c->check, on_handle_closed);
 }
 
-/* What this node says of itself; a new relay key each time. ST_IO: no random bytes. */
-static enum status
+/* Builds the hello that this node sends to its peers. */
+static void
 introduce(struct cluster *c, const struct cluster_options *options)
 {
     c->own.version = FRAME_VERSION;
     c->own.features = options->features;
     c->own.node = options->id;
     memcpy(c->own.cluster_id, options->cluster_id, sizeof c->own.cluster_id);
-    size_t length = strlen(options->client_address);
-    if (length >= sizeof c->own.client_address) {
-        log_event(LOG_ERROR, "cluster.open", "cause=client_address_too_long");
-        return ST_INVALID;
-    }
-    memcpy(c->own.client_address, options->client_address, length + 1);
     if (options->cluster_address != NULL &&
         strlen(options->cluster_address) < sizeof c->own.cluster_address)
         memcpy(c->own.cluster_address, options->cluster_address,
                strlen(options->cluster_address) + 1);
-    if (RAND_bytes(c->own.relay_key, sizeof c->own.relay_key) != 1) {
-        log_event(LOG_ERROR, "cluster.open", "cause=no_random_bytes");
-        return ST_IO;
-    }
     frame_hello_put(&c->hello, &c->own);
-    return ST_OK;
 }
 
 static enum status
@@ -436,9 +417,8 @@ cluster_open(uv_loop_t *loop,
     c->callbacks = *callbacks;
     c->uses = (struct uses){.none_cb = on_unused, .ctx = c};
     ignore_sigpipe();
-    enum status status = introduce(c, options);
-    if (status == ST_OK)
-        status = open_tls(c, options);
+    introduce(c, options);
+    enum status status = open_tls(c, options);
     if (status == ST_OK)
         status = open_listener(c, options);
     if (status != ST_OK) {

@@ -3,7 +3,7 @@
  * Each node dials every other one and sends on the connection that it dialled; what it
  * accepts it only reads from. TLS 1.3 both ways with the cluster's own CA; the name in
  * the peer's certificate must be that of the node id it claims. Then a hello each way:
- * protocol version, cluster id, node id, where clients are served, the relay key. After
+ * protocol version, cluster id, node id, the address of its cluster listener. After
  * that, frames (cluster/frame.h).
  *
  * Anything else closes the connection; garbage before the handshake costs no memory
@@ -30,8 +30,7 @@
 
 struct cluster;
 
-#define CLUSTER_RELAY_KEY_BYTES 32
-#define CLUSTER_FRAME_USER      64 /* first kind that is the user's */
+#define CLUSTER_FRAME_USER 64 /* first kind that is the user's */
 
 /* What a node says of itself in its hello. */
 #define CLUSTER_FEATURE_BLANK          1u  /* made to join, and it has nothing yet */
@@ -50,11 +49,9 @@ uint32_t cluster_feature_level(uint64_t features);
 
 struct cluster_peer_info {
     uint64_t id;
-    char client_address[128]; /* host:port of its client listener, "" not yet known */
-    uint8_t relay_key[CLUSTER_RELAY_KEY_BYTES]; /* for relaying to it */
-    bool is_connected;                          /* we can send to it */
-    uint32_t version;                           /* of its protocol */
-    uint64_t features;                          /* CLUSTER_FEATURE bits */
+    bool is_connected;      /* we can send to it */
+    uint32_t version;       /* of its protocol */
+    uint64_t features;      /* CLUSTER_FEATURE bits */
     uint64_t members_index; /* of the committed members that it knew at its hello */
     uint8_t refusal;        /* of our last try: enum frame_refusal */
 };
@@ -80,8 +77,7 @@ struct cluster_options {
     uint64_t id;
     uint8_t cluster_id[16];
     const char *listen_address;  /* host:port, [v6]:port */
-    const char *client_address;  /* told to the peers */
-    const char *cluster_address; /* the same: where they may dial this node; or NULL */
+    const char *cluster_address; /* where the peers may dial this node, or NULL */
     const char *ca_file;
     const char *cert_file;
     const char *key_file;
@@ -125,8 +121,6 @@ void cluster_flush(struct cluster *c);
 enum status cluster_peer(const struct cluster *c,
                          uint64_t peer,
                          struct cluster_peer_info *ret_info) MUST_USE;
-/* This node's own relay key: whoever relays to it signs with it. */
-const uint8_t *cluster_relay_key(const struct cluster *c);
 /* When this node's certificate ends, in seconds since 1970 (for the alarm). */
 int64_t cluster_certificate_expires_s(const struct cluster *c);
 

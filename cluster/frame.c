@@ -63,22 +63,20 @@ frame_put(struct bytes *out, uint8_t kind, struct slice body)
     bytes_put_slice(out, body);
 }
 
-#define HELLO_FEATURES 8 /* offset */
+/* Offsets in the body of a hello. */
+#define HELLO_FEATURES      8
+#define HELLO_MEMBERS_INDEX 40
 
 void
 frame_hello_put(struct bytes *out, const struct frame_hello *hello)
 {
-    size_t length = strnlen(hello->client_address, FRAME_ADDRESS_MAX - 1);
+    size_t length = strnlen(hello->cluster_address, FRAME_ADDRESS_MAX - 1);
     bytes_put(out, hello_magic, sizeof hello_magic);
     bytes_put_u32(out, hello->version);
     bytes_put_u64(out, hello->features);
     bytes_put(out, hello->cluster_id, sizeof hello->cluster_id);
     bytes_put_u64(out, hello->node);
-    bytes_put(out, hello->relay_key, sizeof hello->relay_key);
-    bytes_put_u16(out, (uint16_t)length);
-    bytes_put(out, hello->client_address, length);
     bytes_put_u64(out, hello->members_index);
-    length = strnlen(hello->cluster_address, FRAME_ADDRESS_MAX - 1);
     bytes_put_u16(out, (uint16_t)length);
     bytes_put(out, hello->cluster_address, length);
 }
@@ -92,11 +90,10 @@ frame_hello_set_features(uint8_t *hello, uint64_t features)
 void
 frame_hello_set_members_index(uint8_t *hello, uint64_t index)
 {
-    put_u64(hello + FRAME_HELLO_BYTES_MIN + get_u16(hello + FRAME_HELLO_BYTES_MIN - 2),
-            index);
+    put_u64(hello + HELLO_MEMBERS_INDEX, index);
 }
 
-/* An address goes into log lines and relays: printable ASCII only. */
+/* An address goes into log lines: printable ASCII only. */
 static bool
 is_printable(struct slice text)
 {
@@ -140,14 +137,9 @@ frame_hello_read(struct slice body, struct frame_hello *ret_hello)
         ret_hello->node = hello.node;
         return ST_VERSION;
     }
-    read_copy(&r, hello.relay_key, sizeof hello.relay_key);
-    if (!read_address(&r, hello.client_address))
+    hello.members_index = read_u64(&r);
+    if (!read_address(&r, hello.cluster_address))
         return ST_INVALID;
-    if (reader_left(&r) >= sizeof hello.members_index + 2) {
-        hello.members_index = read_u64(&r);
-        if (!read_address(&r, hello.cluster_address))
-            return ST_INVALID;
-    }
     *ret_hello = hello;
     return ST_OK;
 }

@@ -26,15 +26,10 @@
  *               32 to 63: what its data were restored from, 0 = they were not
  *   16     16   cluster id
  *   32     8    node id
- *   40     32   relay key
- *   72     2    n: bytes of the client address, at most 127
- *   74     n    client address, host:port, no NUL inside
- *   74+n   8    index of the entry that holds the members that it knows as committed
- *   82+n   2    m: bytes of the address of its cluster listener, at most 127
- *   84+n   m    that address
+ *   40     8    index of the entry that holds the members that it knows as committed
+ *   48     2    n: bytes of the address of its cluster listener, at most 127
+ *   50     n    that address, host:port, printable ASCII
  *   ...    ...  what later versions add; ignored
- *
- * A hello of the first version ends at 74+n.
  *
  * Refusal (kind 34), instead of the answering hello: one byte, enum frame_refusal. */
 #ifndef HF_CLUSTER_FRAME_H
@@ -44,11 +39,9 @@
 
 #define FRAME_HEAD_BYTES      12
 #define FRAME_HELLO_BYTES_MAX 1024 /* limit of a body until both hellos are there */
-#define FRAME_HELLO_BYTES_MIN 74
-#define FRAME_VERSION         1 /* ours */
-#define FRAME_VERSION_OLDEST  1 /* that we still speak */
+#define FRAME_VERSION         1    /* ours */
+#define FRAME_VERSION_OLDEST  1    /* that we still speak */
 #define FRAME_CLUSTER_ID      16
-#define FRAME_RELAY_KEY       32
 #define FRAME_ADDRESS_MAX     128 /* with the final NUL */
 
 #define FRAME_FEATURE_BLANK        1u
@@ -90,8 +83,6 @@ struct frame_hello {
     uint64_t features;
     uint8_t cluster_id[FRAME_CLUSTER_ID];
     uint64_t node;
-    uint8_t relay_key[FRAME_RELAY_KEY];
-    char client_address[FRAME_ADDRESS_MAX];
     uint64_t members_index;
     char cluster_address[FRAME_ADDRESS_MAX]; /* "": not told */
 };
@@ -116,7 +107,7 @@ enum status frame_check(const uint8_t head[FRAME_HEAD_BYTES],
 /* Appends a whole frame, head and body. */
 void frame_put(struct bytes *out, uint8_t kind, struct slice body);
 
-/* Appends the body of a hello. client_address is cut at 127 bytes by its type. */
+/* Appends the body of a hello. cluster_address is cut at 127 bytes by its type. */
 void frame_hello_put(struct bytes *out, const struct frame_hello *hello);
 /* Other values in the body of a hello that was put. */
 void frame_hello_set_features(uint8_t *hello, uint64_t features);

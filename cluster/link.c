@@ -327,7 +327,7 @@ step_handshake(struct link *l)
         finish_tls(l, status);
         return;
     }
-    /* Our hello holds the relay key: only for whom we meant to reach. */
+    /* The hello is sent only to the node that was dialled. */
     if (l->is_dialled && cluster_tls_check_peer(l->ssl, l->o.peer) != ST_OK) {
         finish(l, ST_DENIED, "its certificate is not that of the node we dialled");
         return;

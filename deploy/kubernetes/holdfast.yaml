@@ -19,7 +19,6 @@ data:
     cluster-cert = /etc/holdfast/cluster/node@ID@.pem
     cluster-key = /etc/holdfast/cluster/node@ID@.key
     client-listen = 0.0.0.0:9443
-    client-advertise = @POD@.holdfast-nodes:9443
     client-cert = /etc/holdfast/client/tls.crt
     client-key = /etc/holdfast/client/tls.key
     queue-domain = q.example.net

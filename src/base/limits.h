@@ -43,8 +43,7 @@
 #define LIMIT_UNANSWERED_BYTES    (4u << 20)
 #define LIMIT_CONTROL_FRAME_BYTES 125
 #define LIMIT_MESSAGE_FRAGMENTS   65536
-#define LIMIT_RELAY_BUFFER_BYTES  (256u << 10) /* each direction of a relay */
-#define LIMIT_RELAY_WAIT_MS       5000         /* for a leader, or for a connect */
+#define LIMIT_LEADER_WAIT_MS      5000 /* a new connection waits for a leader */
 #define LIMIT_STUCK_WRITE_MS      30000
 #define LIMIT_PROBE_MS            1000 /* for a client that is asked for a sign of life */
 #define LIMIT_LOGIN_ANSWER_MS     30000 /* for a login that came in time */

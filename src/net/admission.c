@@ -220,17 +220,6 @@ admission_own(struct admission_entry *entry, admission_go_cb *go_cb, void *ctx)
     return !entry->is_gone;
 }
 
-/* One that has to go stays where it is. */
-static bool
-move(struct admission *a, struct admission_entry *e, const uint8_t key[KEY_BYTES])
-{
-    (void)pthread_mutex_lock(&a->lock);
-    bool is_done =
-        e->holder == NULL || memcmp(key, e->key, KEY_BYTES) == 0 || put_in(a, e, key);
-    (void)pthread_mutex_unlock(&a->lock);
-    return is_done;
-}
-
 bool
 admission_advance(struct admission *a,
                   struct admission_entry *entry,
@@ -239,18 +228,12 @@ admission_advance(struct admission *a,
     uint8_t key[KEY_BYTES];
     memcpy(key, entry->key, KEY_BYTES); /* only its owner changes it */
     key[PHASE_AT] = (uint8_t)phase;
-    return move(a, entry, key);
-}
-
-bool
-admission_move(struct admission *a,
-               struct admission_entry *entry,
-               const struct sockaddr_storage *from)
-{
-    uint8_t key[KEY_BYTES];
-    make_key(from, key);
-    key[PHASE_AT] = entry->key[PHASE_AT];
-    return move(a, entry, key);
+    (void)pthread_mutex_lock(&a->lock);
+    /* An entry without a holder is being evicted, and keeps its phase. */
+    bool is_done = entry->holder == NULL || memcmp(key, entry->key, KEY_BYTES) == 0 ||
+                   put_in(a, entry, key);
+    (void)pthread_mutex_unlock(&a->lock);
+    return is_done;
 }
 
 void
@@ -290,18 +273,6 @@ admission_run_asked(struct admission *a, unsigned thread)
         if (e->go_cb != NULL)
             e->go_cb(e->ctx);
     }
-}
-
-bool
-admission_add_socket(struct admission *a)
-{
-    atomic_fetch_add(&a->sockets, 1);
-    (void)pthread_mutex_lock(&a->lock);
-    bool has_room = make_room(a);
-    (void)pthread_mutex_unlock(&a->lock);
-    if (!has_room)
-        atomic_fetch_sub(&a->sockets, 1);
-    return has_room;
 }
 
 void

@@ -82,10 +82,6 @@ bool admission_own(struct admission_entry *entry, admission_go_cb *go_cb, void *
 bool admission_advance(struct admission *a,
                        struct admission_entry *entry,
                        enum admission_phase phase);
-/* It is another's than was thought: of a client behind a relay. The same. */
-bool admission_move(struct admission *a,
-                    struct admission_entry *entry,
-                    const struct sockaddr_storage *from);
 /* What an address is known by, for others who count by address. entry must not be NULL.
  */
 void admission_copy_key(const struct admission_entry *entry,
@@ -95,9 +91,7 @@ void admission_leave(struct admission *a, struct admission_entry *entry);
 /* Calls go_cb for those of a thread that have to go, from that thread. */
 void admission_run_asked(struct admission *a, unsigned thread);
 
-/* One more descriptor for a client, to be closed with admission_close(). False: there
- * is none, and nobody who could go. */
-bool admission_add_socket(struct admission *a);
+/* Closes the socket that admission_enter() counted. */
 void admission_close(struct admission *a, int fd);
 /* For how long nobody is to be accepted: until those that were asked to go have done
  * it, and the next one has had its time. */

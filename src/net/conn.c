@@ -131,7 +131,9 @@ make(struct arrival *a)
     c->taken_ms = worker_now_ms(w);
     list_init(&c->logins);
     init_stream(c);
-    conn_set_door(c, a->door);
+    c->door = &w->shared->doors[a->door];
+    c->stream.tools = w->tools[a->door];
+    c->stream.is_plain = c->door->is_plain;
     c->admission = a->admission;
     c->timer.cb = on_timer;
     int result = event_assign(&c->read_event, w->base, c->fd, EV_READ | EV_PERSIST,
@@ -175,26 +177,6 @@ conn_drop_all(struct worker *w, const char *cause)
 {
     LIST_FOREACH_SAFE (node, &w->conns) {
         conn_drop(CONTAINER_OF(node, struct conn, in_conns), cause);
-    }
-}
-
-void
-conn_drop_leaders(struct worker *w)
-{
-    LIST_FOREACH_SAFE (node, &w->conns) {
-        struct conn *c = CONTAINER_OF(node, struct conn, in_conns);
-        if (!c->door->is_local)
-            conn_drop(c, "this node no longer leads");
-    }
-}
-
-void
-conn_probe_relayed(struct worker *w, uint64_t relay)
-{
-    LIST_FOREACH_SAFE (node, &w->conns) {
-        struct conn *c = CONTAINER_OF(node, struct conn, in_conns);
-        if (c->relay == relay)
-            conn_probe(c);
     }
 }
 

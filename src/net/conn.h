@@ -1,7 +1,7 @@
 /* Connection: one client that this node serves, from its first byte to its last.
  *
  *   conn.c          life: start, events, deadlines, ending of all
- *   conn_sniff.c    first byte, PROXY header, TLS handshake
+ *   conn_sniff.c    first byte, TLS handshake
  *   conn_read.c     bytes from the socket; back-pressure
  *   conn_speak.c    the calls to its protocol, and what the protocol may ask of us
  *   conn_write.c    bytes to the socket; what was sent; the end of stream
@@ -18,7 +18,7 @@
 #include "wire/protocol.h"
 
 enum conn_state {
-    CONN_SNIFF,    /* TLS or a PROXY header? */
+    CONN_SNIFF,    /* waits for the first byte, which shows whether TLS follows */
     CONN_TLS,      /* handshake */
     CONN_STRANGER, /* speaks its protocol, and has not logged in */
     CONN_OPEN,
@@ -67,8 +67,7 @@ struct conn {
     bool write_wants_read : 1;
     bool read_wants_write : 1;
     uint8_t source[LOGIN_SOURCE_BYTES]; /* who it is, from its first login on */
-    uint64_t relay; /* the node that passes it on, as its PROXY header says; or 0 */
-    uint64_t accepted_ms; /* where the client was accepted, not here, when relayed */
+    uint64_t accepted_ms;
     uint64_t taken_ms;   /* the socket last took a byte, or there was nothing to take */
     uint64_t stalled_ms; /* since when it is */
     uint64_t login_ms;   /* the first login was whole; 0: it was not yet */
@@ -78,7 +77,8 @@ struct conn {
     struct directory_queue *queue;     /* the first that its protocol found, or NULL */
     struct list logins;
 
-    struct bytes rest; /* SNIFF: the PROXY header so far; later: what was read, and not
+    struct bytes
+        rest; /* SNIFF: the header that requests TLS; later: what was read, and not
                           yet taken by the protocol */
     size_t shared_bytes;   /* of stream.unanswered_bytes, as counted in the share */
     size_t stranger_bytes; /* as counted by strangers_hold() */
@@ -102,10 +102,6 @@ void conn_start(struct arrival *a);
 void conn_set_all_deadlines(struct worker *w);
 /* Ends all at once, without a word (and not a byte after). */
 void conn_drop_all(struct worker *w, const char *cause);
-/* The same for those that only a leader serves. */
-void conn_drop_leaders(struct worker *w);
-/* conn_probe() for all that this node relays to us. */
-void conn_probe_relayed(struct worker *w, uint64_t relay);
 void conn_free(struct conn *c); /* DEAD */
 
 #endif

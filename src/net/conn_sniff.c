@@ -1,8 +1,8 @@
 /* Connection: from the first byte to the end of the TLS handshake.
  *
- * The first byte tells what comes: 0x0D a PROXY header of a node that relays (made with
- * our own key), 0x16 a TLS handshake. All else is nobody we serve, but at a door without
- * TLS, and but for the header by which its protocol asks for TLS. Headers are read to
+ * A first byte of 0x16 begins a TLS handshake. Any other byte is rejected, unless the
+ * listener is plaintext or the byte begins the header with which the listener's protocol
+ * requests TLS. Such headers are read to
  * their last byte and not further, because OpenSSL reads from the socket itself.
  *
  * A handshake costs a signature, up to a millisecond of this thread. So only a few
@@ -10,16 +10,11 @@
  * reconnect at once then slow each other, not those that are connected. */
 #include "net/conn_steps.h"
 
-#include "base/log.h"
-#include "wire/proxy.h"
-
 #include <errno.h>
 #include <openssl/err.h>
 #include <string.h>
 
 #define TLS_HANDSHAKE_BYTE 0x16
-#define PROXY_FIXED_BYTES  16
-#define PROXY_LENGTH_AT    14
 #define HANDSHAKES_A_TURN  8
 #define SHORT_EVERY_MS     100
 
@@ -43,74 +38,6 @@ read_up_to(struct conn *c, size_t size)
         c->worker->counts.received_bytes_total += (uint64_t)got;
     }
     return true;
-}
-
-/* The client came to another node, and its door is that of the same name here. */
-static bool
-find_door(struct conn *c, const char *name)
-{
-    const struct shared *s = c->worker->shared;
-    for (size_t i = 0; i < s->door_count; i++) {
-        if (strcmp(s->doors[i].name, name) != 0)
-            continue;
-        conn_set_door(c, i);
-        return true;
-    }
-    return false;
-}
-
-/* The connection now is the client's of the header, as old as it was there. */
-static void
-take_relayed(struct conn *c, const struct proxy_header *header)
-{
-    struct shared *s = c->worker->shared;
-    if (!find_door(c, header->door)) {
-        log_limited(LOG_WARN, "relay.refused", "door=%s reason=%s",
-                    log_quote(header->door), "\"what is open there is not open here\"");
-        conn_drop(c, "no such door");
-        return;
-    }
-    if (!replay_accept(&s->replay, header->node, header->counter)) {
-        conn_drop(c, "PROXY header used before");
-        return;
-    }
-    if (!admission_move(&s->admission, c->admission, &header->source)) {
-        conn_drop(c, "out of memory");
-        return;
-    }
-    uint64_t now = worker_now_ms(c->worker);
-    c->accepted_ms = header->age_ms < now ? now - header->age_ms : 0;
-    c->relay = header->node;
-    bytes_fini(&c->rest);
-    conn_set_deadline(c);
-}
-
-static void
-read_proxy_header(struct conn *c)
-{
-    if (!read_up_to(c, PROXY_FIXED_BYTES))
-        return;
-    size_t more =
-        (size_t)c->rest.data[PROXY_LENGTH_AT] << 8 | c->rest.data[PROXY_LENGTH_AT + 1];
-    size_t size = PROXY_FIXED_BYTES + more;
-    if (!proxy_is_header(slice_of(c->rest.data, PROXY_FIXED_BYTES)) ||
-        size > PROXY_HEADER_MAX) {
-        conn_drop(c, "bad PROXY header");
-        return;
-    }
-    if (!read_up_to(c, size))
-        return;
-    struct proxy_header header;
-    size_t used = 0;
-    enum status status = proxy_decode(slice_of(c->rest.data, c->rest.size),
-                                      c->worker->shared->relay_key, &header, &used);
-    if (status != ST_OK || used != size || header.node == 0) {
-        log_limited(LOG_WARN, "relay.refused", "reason=%s",
-                    status == ST_DENIED ? "\"bad authentication\"" : "\"malformed\"");
-        conn_drop(c, "bad PROXY header");
-        return;
-    }
-    take_relayed(c, &header);
 }
 
 /* While memory is short they come one by one, but they come: it may be full of
@@ -168,7 +95,7 @@ static void
 refuse_plain(struct conn *c, uint8_t first)
 {
     if (first < 'A' || first > 'Z')
-        conn_drop(c, "neither TLS nor a PROXY header");
+        conn_drop(c, "not a TLS handshake");
     else if (conn_open_protocol(c))
         conn_say_farewell(c, FAREWELL_NO_TLS);
 }
@@ -190,12 +117,6 @@ void
 conn_sniff(struct conn *c)
 {
     int first = c->rest.size > 0 ? c->rest.data[0] : peek(c);
-    if (first == '\r' && c->relay == 0 && !c->worker->route.target.has_gateways) {
-        read_proxy_header(c);
-        if (c->relay == 0)
-            return; /* not whole yet, or dropped */
-        first = peek(c);
-    }
     if (first < 0)
         return;
     struct slice header = c->door->protocol->tls_header;

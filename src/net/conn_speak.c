@@ -52,14 +52,6 @@ act_on(struct conn *c, uint64_t start)
         conn_set_deadline(c);
 }
 
-void
-conn_set_door(struct conn *c, size_t index)
-{
-    c->door = &c->worker->shared->doors[index];
-    c->stream.tools = c->worker->tools[index];
-    c->stream.is_plain = c->door->is_plain;
-}
-
 bool
 conn_open_protocol(struct conn *c)
 {

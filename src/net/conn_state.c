@@ -1,10 +1,8 @@
 /* Connection: its states, and how it stops.
  *
  *  accept
- *    │        PROXY header
- *    ▼         ┌──┐
- *  SNIFF ──────┘  │
- *    │ ◄──────────┘
+ *    ▼
+ *  SNIFF
  *    ▼                     (from SNIFF at once where there is no TLS)
  *   TLS ──► STRANGER ──► OPEN      (from here on it has logged in)
  *    :         │           │
@@ -15,7 +13,7 @@
  *    :       LINGER  reads and discards, so that the kernel sends no reset while the
  *    :         │     client may still read; until its end of stream or LINGER_MS
  *    ▼         ▼
- *  DEAD ◄──────┘     from every state: error, deadline, slow reader, route change
+ *  DEAD ◄──────┘     from every state: error, deadline, slow reader
  *
  * Invariants:
  *  C1 The protocol is called from the end of TLS until FLUSH, and is given no bytes

@@ -25,9 +25,8 @@ void conn_discard(struct conn *c); /* FLUSH, LINGER */
 
 /* --- conn_speak.c --- */
 
-const struct stream_calls *conn_calls(void);      /* what a protocol may ask of it */
-void conn_set_door(struct conn *c, size_t index); /* before the protocol is open */
-bool conn_open_protocol(struct conn *c);          /* false: dropped, no memory */
+const struct stream_calls *conn_calls(void); /* what a protocol may ask of it */
+bool conn_open_protocol(struct conn *c);     /* false: dropped, no memory */
 /* Returns how many bytes the protocol took. */
 size_t conn_take(struct conn *c, uint8_t *data, size_t size);
 /* A parcel of the core's; takes it. */

@@ -59,11 +59,4 @@ limit_load(const _Atomic uint32_t *limit)
     return atomic_load_explicit(limit, memory_order_relaxed);
 }
 
-/* How long a connection may take to log in while its queue is not known. */
-static inline uint64_t
-directory_login_ms(const struct directory *d)
-{
-    return (uint64_t)limit_load(&d->longest_login_secs) * 1000;
-}
-
 #endif

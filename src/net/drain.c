@@ -3,14 +3,13 @@
 
 #include "net/conn_steps.h"
 #include "net/listen.h"
-#include "net/relay.h"
 #include "net/route.h"
 
 #include "base/log.h"
 
 #define TICK_MS 20
 
-static size_t
+static void
 finish_conns(struct worker *w, size_t count)
 {
     size_t done = 0;
@@ -26,27 +25,16 @@ finish_conns(struct worker *w, size_t count)
             conn_say_farewell(c, FAREWELL_STOPPING);
         done++;
     }
-    return done;
 }
 
 static size_t
 count_left(const struct worker *w)
 {
     size_t left = 0;
-    LIST_FOREACH (node, &w->relays) {
-        left++;
-    }
     LIST_FOREACH (node, &w->conns) {
         left += CONTAINER_OF(node, struct conn, in_conns)->state < CONN_FLUSH;
     }
     return left;
-}
-
-static void
-close_some(struct worker *w, size_t count)
-{
-    count -= relay_close_some(w, count);
-    (void)finish_conns(w, count);
 }
 
 static void
@@ -55,13 +43,13 @@ on_tick(struct timer *timer)
     struct worker *w = CONTAINER_OF(timer, struct worker, drain_timer);
     uint64_t now = worker_now_ms(w);
     if (now >= w->drain_end_ms) {
-        close_some(w, SIZE_MAX);
+        finish_conns(w, SIZE_MAX);
         return;
     }
     size_t left = count_left(w);
     size_t keep = (size_t)(w->drain_count * (w->drain_end_ms - now) / w->drain_ms);
     if (left > keep)
-        close_some(w, left - keep);
+        finish_conns(w, left - keep);
     timers_set(&w->timers, timer, now + TICK_MS);
 }
 

@@ -21,9 +21,6 @@ src_net_libnet_a_SOURCES = \
 	src/net/net.c src/net/net.h \
 	src/net/ops.c src/net/ops.h \
 	src/net/ops_hold.c src/net/ops_hold.h \
-	src/net/relay.c src/net/relay.h \
-	src/net/replay.c src/net/replay.h \
-	src/net/resolver.c src/net/resolver.h \
 	src/net/route.c src/net/route.h \
 	src/net/share.h \
 	src/net/socket.c src/net/socket.h \

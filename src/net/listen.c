@@ -161,7 +161,6 @@ hand_out(const struct listener *l, int fd, const struct sockaddr_storage *from)
     arrival->admission = admission;
     arrival->accepted_ms = worker_now_ms(w);
     arrival->fd = fd;
-    arrival->from = *from;
     mail_chain_add(&w->hand_out[index], &arrival->control.mail);
 }
 

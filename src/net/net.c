@@ -10,12 +10,8 @@
 
 #include <assert.h>
 #include <string.h>
-#include <time.h>
 
-#define THREADS_MAX   256
-/* Relay counters go on from where an earlier process of this node cannot have been: the
- * time of its start, with room for a million relays in each millisecond. */
-#define COUNTER_SHIFT 20
+#define THREADS_MAX 256
 
 _Static_assert(THREADS_MAX <= 1 << (PARCEL_CLIENT_SHIFT - WORKER_SHIFT),
                "a connection's number has room for its thread");
@@ -27,15 +23,8 @@ struct net {
     unsigned start_count; /* threads that were started */
     struct acceptor *acceptor;
     struct mail_chain *outgoing; /* parcels, for each thread, until net_flush() */
-    struct net_target target;
+    bool is_serving;
 };
-
-static void
-on_resolved(void *ctx, unsigned worker, struct control_resolved *answer)
-{
-    struct net *n = ctx;
-    worker_tell(&n->workers[worker], &answer->control);
-}
 
 /* Some of its connections have to go. */
 static void
@@ -47,25 +36,14 @@ on_asked(void *ctx, unsigned worker)
     worker_tell(&n->workers[worker], control);
 }
 
-static uint64_t
-first_counter(void)
-{
-    struct timespec now = {0};
-    (void)clock_gettime(CLOCK_REALTIME, &now);
-    uint64_t ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-    return ms << COUNTER_SHIFT;
-}
-
 static void
 init_shared(struct net *n, const struct net_options *options)
 {
     struct shared *s = &n->shared;
-    s->node = options->node;
     s->doors = mem_calloc(options->door_count, sizeof(*s->doors));
     s->door_count = options->door_count;
     for (size_t i = 0; i < s->door_count; i++)
         s->doors[i] = options->doors[i];
-    memcpy(s->relay_key, options->relay_key, sizeof(s->relay_key));
     s->core_box = options->core_box;
     s->bell_cb = options->bell_cb;
     s->bell_ctx = options->bell_ctx;
@@ -74,8 +52,6 @@ init_shared(struct net *n, const struct net_options *options)
     s->unread_most = options->memory.unread_bytes / options->threads;
     s->unanswered_most = options->memory.unanswered_bytes / options->threads;
     atomic_init(&s->is_memory_short, false);
-    atomic_init(&s->relay_counter, first_counter());
-    s->resolver = resolver_new(on_resolved, n);
 }
 
 static enum status
@@ -132,7 +108,6 @@ free_shared(struct shared *s)
     tls_fini(&s->tls);
     admission_fini(&s->admission);
     strangers_fini(&s->strangers);
-    replay_fini(&s->replay);
     directory_fini(&s->directory);
     mem_free(s->doors);
 }
@@ -150,7 +125,6 @@ net_open(const struct net_options *options, struct net **ret_net)
     }
     n->workers = mem_calloc(options->threads, sizeof(*n->workers));
     n->outgoing = mem_calloc(options->threads, sizeof(*n->outgoing));
-    n->target.route = NET_WAIT;
     directory_init(&n->shared.directory);
     strangers_init(&n->shared.strangers, options->memory.strangers_bytes);
     const struct admission_options admission = {
@@ -160,7 +134,6 @@ net_open(const struct net_options *options, struct net **ret_net)
         .ctx = n,
     };
     admission_init(&n->shared.admission, &admission);
-    replay_init(&n->shared.replay);
     init_shared(n, options);
     status = acceptor_new(options->doors, options->door_count, &n->acceptor);
     if (status == ST_OK)
@@ -179,7 +152,6 @@ net_close(struct net *n)
     if (n == NULL)
         return;
     stop_threads(n);
-    resolver_free(n->shared.resolver); /* tells nobody from here on */
     acceptor_free(n->acceptor);
     for (unsigned i = 0; i < n->init_count; i++)
         worker_fini(&n->workers[i]);
@@ -219,37 +191,17 @@ net_remove_queue(struct net *n, uint32_t number)
     directory_remove(&n->shared.directory, number);
 }
 
-static bool
-is_same_target(const struct net_target *a, const struct net_target *b)
-{
-    return a->route == b->route && a->leader == b->leader &&
-           a->has_gateways == b->has_gateways &&
-           (a->route != NET_RELAY ||
-            (strcmp(a->address, b->address) == 0 &&
-             memcmp(a->relay_key, b->relay_key, sizeof(a->relay_key)) == 0));
-}
-
 void
-net_set_route(struct net *n, const struct net_target *target)
+net_set_serving(struct net *n, bool is_serving)
 {
-    if (is_same_target(&n->target, target))
+    if (n->is_serving == is_serving)
         return;
-    n->target = *target;
-    struct control_route route = {
-        .control = {.kind = CONTROL_ROUTE},
-        .target = *target,
+    n->is_serving = is_serving;
+    struct control_serving serving = {
+        .control = {.kind = CONTROL_SERVING},
+        .is_serving = is_serving,
     };
-    tell_all(n, &route.control, sizeof(route));
-}
-
-void
-net_probe_relayed(struct net *n, uint64_t node)
-{
-    struct control_probe probe = {
-        .control = {.kind = CONTROL_PROBE},
-        .node = node,
-    };
-    tell_all(n, &probe.control, sizeof(probe));
+    tell_all(n, &serving.control, sizeof(serving));
 }
 
 void

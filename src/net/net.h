@@ -2,8 +2,7 @@
  *
  * A thread owns its connections: accept, TLS, requests to the core, parcels from the
  * core, back-pressure, close. What is spoken on them is for protocols to know
- * (wire/protocol.h). In a cluster without gateways, the same threads of a follower relay
- * bytes to the leader without looking at them. All calls are for the core thread, none blocks. See
+ * (wire/protocol.h). All calls are for the core thread, none blocks. See
  * src/net/README.md for the states of a connection. */
 #ifndef HF_NET_NET_H
 #define HF_NET_NET_H
@@ -26,21 +25,6 @@ struct net_queue {
     uint32_t max_connections; /* max-tasks, logged in; 0 = no limit here */
 };
 
-enum net_route {
-    NET_WAIT,  /* no leader known: new connections wait up to LIMIT_RELAY_WAIT_MS */
-    NET_SERVE, /* this node leads, or has a way to the leader */
-    NET_RELAY, /* to the leader */
-};
-
-struct net_target {
-    enum net_route route;
-    uint64_t leader;       /* node id; NET_WAIT: or 0, nobody knows */
-    char address[128];     /* its client listener, host:port */
-    uint8_t relay_key[32]; /* its key */
-    /* Every node serves its own clients: they stay whatever the route, and none is relayed. */
-    bool has_gateways;
-};
-
 /* What clients may have in memory, on all threads together. */
 struct net_memory {
     uint64_t unread_bytes;     /* for those that do not read */
@@ -50,28 +34,24 @@ struct net_memory {
 
 /* A protocol, and where clients come that speak it. */
 struct net_door {
-    /* At most 15 bytes, and the same on all nodes: a client that another node passes on
-     * comes to the door of that name here. The first door's is "". */
-    const char *name;
+    const char *name; /* for log events */
     const struct protocol *protocol;
     const void *options;   /* the protocol's, see thread_new() */
-    bool is_plain;         /* without TLS, also on the way from another node */
-    bool is_local;         /* its clients are served by this node, whichever leads */
+    bool is_plain;         /* without TLS */
+    bool is_local;         /* its connections start even if there is no leader */
     bool asks_certificate; /* of clients, if there is a client_ca_file; none is fine */
     const char *const *listen_addresses; /* "127.0.0.1:9443", "[::1]:9443" */
     size_t listen_count;
 };
 
 struct net_options {
-    uint64_t node;
     const struct net_door *doors;
     size_t door_count; /* at least 1 */
     const char *cert_file;
     const char *key_file;
     const char *client_ca_file; /* who signs the certificates of clients, or NULL */
     uint32_t threads;           /* at least 1 */
-    uint64_t max_sockets;       /* descriptors for clients; a relayed one takes two */
-    const uint8_t *relay_key; /* ours, 32 bytes: PROXY headers made with it are good */
+    uint64_t max_sockets;       /* descriptors for clients */
     struct net_memory memory;
     struct mailbox *core_box;   /* parcels for the core */
     void (*bell_cb)(void *ctx); /* from any network thread: core_box was empty */
@@ -80,7 +60,7 @@ struct net_options {
 
 /* Where a port is 0 in an address, net_port() tells which one it became.
  *
- * Listens and starts the threads, route NET_WAIT. Logs and returns what failed
+ * Listens and starts the threads; see net_set_serving(). Logs and returns what failed
  * (ST_EXISTS: a port in use, ST_INVALID: certificate and key); nothing is left then. */
 enum status net_open(const struct net_options *options, struct net **ret_net) MUST_USE;
 /* Closes everything at once, joins the threads; the core is told nothing more, and what
@@ -94,13 +74,10 @@ uint16_t net_port(const struct net *n, size_t index);
  * an old value. */
 void net_set_queue(struct net *n, const struct net_queue *queue);
 void net_remove_queue(struct net *n, uint32_t number);
-/* Another route. Without gateways, served clients are closed without a reply when it is no longer
- * NET_SERVE; relays are closed when another node leads, or nobody does for a while. */
-void net_set_route(struct net *n, const struct net_target *target);
-/* The link to another node is lost. If the node is gone, so are the clients that it
- * relays to this one, but a machine without power or cable closes nothing. They are
- * asked for a sign of life; who gives none within LIMIT_PROBE_MS is closed. */
-void net_probe_relayed(struct net *n, uint64_t node);
+/* Sets whether the node can reach a leader, which is false after net_open(). While it is
+ * false, new connections wait for up to LIMIT_LEADER_WAIT_MS and are then closed. Open
+ * connections are not affected. */
+void net_set_serving(struct net *n, bool is_serving);
 /* Gives a parcel to the thread of its connection (takes it; a connection that is gone
  * frees it). It is seen after net_flush(). */
 void net_send(struct net *n, struct parcel *parcel);
@@ -112,16 +89,13 @@ void net_set_memory(struct net *n, bool has_room);
 enum status net_reload_certificates(struct net *n) MUST_USE;
 /* When the certificate in use ends, UNIX time. */
 uint64_t net_certificate_expires_secs(const struct net *n);
-/* Stops accepting; closes relays and clients spread over drain_ms. */
+/* Stops accepting; closes clients spread over drain_ms. */
 void net_drain(struct net *n, uint64_t drain_ms);
 
 /* Sums over the threads, as of their last turn. */
 struct net_counts {
-    uint64_t open_clients; /* served ones in any state */
-    uint64_t open_relays;
-    /* Not logged in; on a follower also those relayed for less time than a login may
-     * take, because it cannot know. */
-    uint64_t pending_logins;
+    uint64_t open_clients;   /* served ones in any state */
+    uint64_t pending_logins; /* connections that have not logged in */
     uint64_t accepted_total;
     uint64_t received_bytes_total; /* on sockets */
     uint64_t sent_bytes_total;

@@ -27,8 +27,6 @@
 /* More than that waits here and not in the kernel, which would keep megabytes for a
  * client that does not read. */
 #define UNSENT_MOST_BYTES    (256 << 10)
-/* The same for what a leader sends to a client behind a relay. */
-#define RELAYED_BYTES        (256 << 10)
 
 static void
 set_option(int fd, int level, int option, int value)
@@ -144,23 +142,6 @@ socket_listen(const char *text, int *ret_fd)
     }
     *ret_fd = fd;
     return ST_OK;
-}
-
-int
-socket_connect(const struct socket_address *to)
-{
-    int fd =
-        socket(to->storage.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (fd < 0)
-        return -1;
-    set_option(fd, SOL_SOCKET, SO_RCVBUF, RELAYED_BYTES); /* before the handshake */
-    if (connect(fd, (const struct sockaddr *)&to->storage, to->size) == 0 ||
-        errno == EINPROGRESS)
-        return fd;
-    int error = errno;
-    (void)close(fd);
-    errno = error;
-    return -1;
 }
 
 uint64_t

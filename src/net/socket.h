@@ -19,7 +19,7 @@ struct socket_address {
 enum status
 socket_split(const char *text, char ret_host[128], char ret_port[8]) MUST_USE;
 /* Addresses of host and port, at most max. is_numeric: host must be an address, and the
- * call does not block; else it may, for as long as the resolver likes. ST_NOTFOUND. */
+ * call does not block; else it may, for as long as the name lookup takes. ST_NOTFOUND. */
 enum status socket_look_up(const char *host,
                            const char *port,
                            bool is_numeric,
@@ -29,9 +29,7 @@ enum status socket_look_up(const char *host,
 /* A non-blocking listening socket. ST_EXISTS: the port is in use; ST_INVALID: the text;
  * ST_IO: all else. Logs the reason. */
 enum status socket_listen(const char *text, int *ret_fd) MUST_USE;
-/* A non-blocking socket whose connect() has begun; -1 and errno. */
-int socket_connect(const struct socket_address *to);
-/* No delay, keepalive, user timeout: for a socket to a client or between nodes. */
+/* No delay, keepalive, user timeout: for a socket to a client. */
 void socket_tune(int fd);
 /* When the last byte came, monotonic; now when that is not known. */
 uint64_t socket_heard_ms(int fd);

@@ -13,7 +13,6 @@
 #include "net/conn_steps.h"
 #include "net/deliver.h"
 #include "net/drain.h"
-#include "net/relay.h"
 #include "net/route.h"
 
 #include "base/log.h"
@@ -33,7 +32,6 @@ static void
 close_everything(struct worker *w)
 {
     w->is_draining = true; /* nothing that arrives now begins */
-    relay_close_some(w, SIZE_MAX);
     conn_drop_all(w, "the node stops");
     route_close_waiting(w);
 }
@@ -48,19 +46,12 @@ on_control(struct worker *w, struct control *control)
     case CONTROL_ASKED:
         admission_run_asked(&w->shared->admission, w->index);
         break;
-    case CONTROL_ROUTE:
-        route_set(w, &CONTAINER_OF(control, struct control_route, control)->target);
-        break;
-    case CONTROL_PROBE:
-        conn_probe_relayed(w,
-                           CONTAINER_OF(control, struct control_probe, control)->node);
-        break;
-    case CONTROL_RESOLVED:
-        route_resolved(w, CONTAINER_OF(control, struct control_resolved, control));
+    case CONTROL_SERVING:
+        route_set_serving(
+            w, CONTAINER_OF(control, struct control_serving, control)->is_serving);
         break;
     case CONTROL_LIMITS:
         conn_set_all_deadlines(w);
-        route_set_deadlines(w);
         break;
     case CONTROL_DRAIN:
         drain_begin(w, CONTAINER_OF(control, struct control_drain, control)->drain_ms);
@@ -127,7 +118,6 @@ reap(struct worker *w)
     struct list_node *node;
     while ((node = list_pop_front(&w->dead)) != NULL)
         conn_free(CONTAINER_OF(node, struct conn, in_conns));
-    relay_reap(w);
 }
 
 static void
@@ -196,7 +186,6 @@ create(struct worker *w)
 enum status
 thread_start(struct worker *w, struct acceptor *acceptor)
 {
-    route_init(w);
     conn_line_init(w);
     deliver_init(w);
     drain_init(w);

@@ -31,14 +31,11 @@ init_lists(struct worker *w)
 {
     map_init(&w->by_number);
     list_init(&w->conns);
-    list_init(&w->relays);
+    list_init(&w->waiting);
     list_init(&w->ready);
     list_init(&w->dirty);
     list_init(&w->drained);
     list_init(&w->dead);
-    list_init(&w->dead_relays);
-    list_init(&w->route.silent);
-    list_init(&w->route.waiting);
     mailbox_init(&w->parcels);
     mailbox_init(&w->controls);
 }
@@ -119,7 +116,7 @@ free_parcels(struct mail *mail)
 void
 worker_fini(struct worker *w)
 {
-    assert(list_is_empty(&w->conns) && list_is_empty(&w->relays));
+    assert(list_is_empty(&w->conns) && list_is_empty(&w->waiting));
     free_controls(mailbox_take(&w->controls));
     free_parcels(mailbox_take(&w->parcels));
     free_parcels(w->turn.to_core.first);

@@ -1,5 +1,5 @@
-/* Worker: what one network thread has. The loop that runs it is thread.c; connections,
- * relays and the rest work on it. Only what is marked is touched by other threads. */
+/* Worker: what one network thread has. The loop that runs it is thread.c; connections
+ * and the rest work on it. Only what is marked is touched by other threads. */
 #ifndef HF_NET_WORKER_H
 #define HF_NET_WORKER_H
 
@@ -8,9 +8,9 @@
 #include "net/admission.h"
 #include "net/control.h"
 #include "net/directory.h"
-#include "net/replay.h"
-#include "net/resolver.h"
+#include "net/net.h"
 #include "net/share.h"
+#include "net/socket.h"
 #include "net/strangers.h"
 #include "net/timers.h"
 #include "net/tls.h"
@@ -23,21 +23,16 @@
 /* What all threads of a net share: constant after net_open(), or safe by itself. */
 struct acceptor;
 struct shared {
-    uint64_t node;
     struct net_door *doors; /* but options and addresses, which are net_open()'s */
     size_t door_count;
-    uint8_t relay_key[32];
     struct mailbox *core_box;
     void (*bell_cb)(void *ctx);
     void *bell_ctx;
     struct tls tls;
     struct directory directory;
     struct admission admission;
-    struct replay replay;
     struct strangers strangers;
-    struct resolver *resolver;
-    _Atomic uint64_t relay_counter; /* of the PROXY headers that we make */
-    uint64_t unread_most;           /* of each thread's clients */
+    uint64_t unread_most; /* of each thread's clients */
     uint64_t unanswered_most;
     _Atomic bool is_memory_short;
     struct worker *workers;
@@ -49,29 +44,11 @@ struct arrival {
     struct control control;
     struct list_node in_waiting;
     struct timer timer;
-    struct event event; /* while its first byte is waited for */
     struct worker *worker;
     unsigned door;
     struct admission_entry *admission;
     uint64_t accepted_ms;
-    uint64_t heard_ms; /* its first byte, that was not read; 0: none is here */
     int fd;
-    struct sockaddr_storage from;
-};
-
-/* Where new connections go. */
-struct route {
-    struct net_target target;
-    uint64_t generation; /* grows with each change */
-    size_t address_count;
-    struct socket_address addresses[CONTROL_ADDRESSES];
-    uint64_t good_until_ms; /* addresses; numbers are good for ever */
-    bool is_asking;         /* the resolver */
-    struct list silent;     /* arrivals of which nothing was heard */
-    struct list waiting;    /* and those that want a leader */
-    uint64_t relays_to;     /* the leader that the relays lead to; 0: there are none */
-    struct timer orphans;   /* RELAY_KEEP_MS, while no leader is known */
-    struct timer retry;
 };
 
 struct worker {
@@ -91,21 +68,21 @@ struct worker {
 
     struct map by_number; /* connections, by number */
     struct list conns;    /* all of them that are not dead */
-    struct list relays;
-    struct list ready;   /* connections to be run again at the end of this turn */
-    struct list dirty;   /* connections with new output */
-    struct list drained; /* connections whose backlog can go on */
-    struct list dead;    /* connections to be freed at the end of this turn */
-    struct list dead_relays;
+    struct list waiting;  /* arrivals that wait for a leader */
+    struct list ready;    /* connections to be run again at the end of this turn */
+    struct list dirty;    /* connections with new output */
+    struct list drained;  /* connections whose backlog can go on */
+    struct list dead;     /* connections to be freed at the end of this turn */
     struct mail_chain *hand_out; /* acceptor only: arrivals for each thread */
     uint64_t next_conn;
     struct acceptor *acceptor; /* or NULL: not this thread */
     unsigned handshakes;       /* steps in this turn */
+    bool is_serving;           /* see net_set_serving() */
     bool is_stopping;
     bool is_draining;
     uint64_t drain_end_ms;
     uint64_t drain_ms;
-    uint64_t drain_count; /* relays and connections when it began */
+    uint64_t drain_count; /* connections when it began */
     struct timer drain_timer;
 
     uint8_t *buffer;      /* WORKER_BUFFER_BYTES: what was just read */
@@ -113,7 +90,6 @@ struct worker {
     uint64_t fresh_bytes; /* output since it was last flushed */
     struct share share;
     void **tools; /* of the protocol of each door */
-    struct route route;
 
     struct net_counts counts; /* of this thread */
     struct {
@@ -126,7 +102,7 @@ struct event_base *worker_make_base(void);
 /* ST_NOMEM, ST_IO (no descriptor). Also makes the event base; no thread is started. */
 enum status
 worker_init(struct worker *w, struct shared *shared, unsigned index) MUST_USE;
-/* Frees what is left, mail too. Connections and relays are gone already. */
+/* Frees what is left, mail too. Connections are gone already. */
 void worker_fini(struct worker *w);
 
 /* Monotonic ms, the same all through a turn. */

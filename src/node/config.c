@@ -59,8 +59,6 @@ static const struct key KEYS[] = {
      true},
     TEXT_KEY("data-dir", data_dir, true),
     LISTEN_KEY("client-listen", client_listen, true),
-    {"client-advertise", KEY_ADDRESS, offsetof(struct config, client_advertise), 0, 0,
-     false},
     {"cluster-listen", KEY_ADDRESS, offsetof(struct config, cluster_listen), 0, 0,
      true},
     LISTEN_KEY("pull-listen", pull_listen, false),

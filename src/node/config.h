@@ -25,7 +25,6 @@ struct config {
     struct rlog_members initial_cluster;
     char *data_dir;
     struct config_listen client_listen;
-    char *client_advertise;           /* default: the first client-listen */
     struct config_listen pull_listen; /* without TLS: of loopback, or allow_plain */
     struct config_listen pull_tls_listen;
     struct config_listen admin_listen;

@@ -123,11 +123,6 @@ config_complete(struct config *c, char *error, size_t error_size)
                        c->http_listen);
         return ST_INVALID;
     }
-    if (c->client_advertise != NULL && c->client_advertise[0] == '\0') {
-        mem_free(c->client_advertise);
-        c->client_advertise = NULL;
-    }
-    set_default(&c->client_advertise, c->client_listen.addresses[0]);
     if (c->control_socket == NULL) {
         size_t size = strlen(c->data_dir) + sizeof "/control.sock";
         c->control_socket = mem_alloc(size);

@@ -68,7 +68,6 @@ follow_members(struct node *n)
     cluster_set_members_index(n->cluster, committed);
     cluster_set_members(n->cluster, &members);
     cluster_set_features(n->cluster, node_features(n));
-    n->is_route_dirty = true;
 }
 
 /* It was never told: who is removed is cut off. But the others turn it away by name:
@@ -99,7 +98,6 @@ watch_removal(struct node *n)
     if (is_removed == n->is_removed)
         return;
     n->is_removed = is_removed;
-    n->is_route_dirty = true;
     if (is_removed)
         log_event(LOG_ERROR, "cluster.removed", "what=%s consequence=%s",
                   log_quote("the other nodes say that this one is not a member"),

@@ -178,7 +178,7 @@ metrics_take(struct node *n)
     m->is_memory_short = n->is_memory_short;
     m->watch = n->watch;
     rlog_get_members(replica_rlog(n->replica), &m->members);
-    m->takes_clients = n->route.route != NET_WAIT;
+    m->takes_clients = n->accepts_clients;
     m->is_stopping = n->stop_until_ms != 0;
     m->membership = node_membership(n);
     m->client_certificate_s = (int64_t)net_certificate_expires_secs(n->net);

@@ -148,17 +148,10 @@ static void
 put_net(struct prom *p, const struct metrics *m)
 {
     const struct net_counts *net = &m->net;
-    prom_family(p, "holdfast_connections", PROM_GAUGE,
-                "Open connections of clients: served here, or relayed to the leader.");
-    prom_begin(p);
-    prom_label(p, "kind", "served");
-    prom_u64(p, net->open_clients);
-    prom_begin(p);
-    prom_label(p, "kind", "relayed");
-    prom_u64(p, net->open_relays);
+    prom_single(p, "holdfast_connections", PROM_GAUGE, "Open client connections.",
+                net->open_clients);
     prom_single(p, "holdfast_pending_logins", PROM_GAUGE,
-                "Connections that have not logged in, as far as known.",
-                net->pending_logins);
+                "Connections that have not logged in.", net->pending_logins);
     prom_single(p, "holdfast_connections_accepted_total", PROM_COUNTER,
                 "Connections accepted from clients.", net->accepted_total);
     prom_single(p, "holdfast_network_receive_bytes_total", PROM_COUNTER,

@@ -60,10 +60,10 @@ struct node {
     struct watch watch;
     struct rounds rounds;
     struct mailbox box;
-    struct mail *mail; /* taken out of the box, not yet handled */
-    struct net_target route;
-    enum replica_welcome welcome; /* that it was made of */
-    uint64_t members_stamp;       /* of those that cluster knows */
+    struct mail *mail;      /* taken out of the box, not yet handled */
+    uint64_t known_leader;  /* its node id, or 0 if no leader is known */
+    bool accepts_clients;   /* false while new connections wait for a leader */
+    uint64_t members_stamp; /* of those that cluster knows */
     uint64_t members_committed;
     uint64_t
         members_at_ms; /* when the others' refusals and levels are looked at next */
@@ -83,8 +83,7 @@ struct node {
     uint64_t drain_until_ms;     /* 0: not draining */
     struct notify notify;
     struct start start;
-    bool is_failed; /* fail-stop: the process must exit with 1 */
-    bool is_route_dirty;
+    bool is_failed;     /* fail-stop: the process must exit with 1 */
     bool was_disk_full; /* as the log was told */
     bool was_disk_slow;
     bool is_memory_short;

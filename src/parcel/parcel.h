@@ -278,7 +278,7 @@ struct ticket {
 struct login_fields {
     struct link_fields link;            /* then only role counts beside it */
     uint32_t queue;                     /* queue number, known from the host name */
-    uint8_t source[LOGIN_SOURCE_BYTES]; /* the client's, also through a relay */
+    uint8_t source[LOGIN_SOURCE_BYTES]; /* the client's address */
     enum queue_type type;
     enum login_role role;
     uint8_t username_size;

@@ -124,13 +124,8 @@ struct replica_status {
     uint64_t differences_total; /* peers found to have applied something else */
 };
 void replica_get_status(const struct replica *r, struct replica_status *ret_status);
-/* How this node is to treat a client that comes now. */
-enum replica_welcome {
-    REPLICA_WAITS,  /* no leader answers */
-    REPLICA_SERVES, /* it serves the client */
-    REPLICA_RELAYS, /* the level is below HF_LEVEL_STAY, where only the leader does */
-};
-enum replica_welcome replica_welcome(const struct replica *r);
+/* Returns true if this node leads, or if its gateway can reach the leader. */
+bool replica_accepts_clients(const struct replica *r);
 /* Up to which a majority is known to have applied the same as this node; 0: none is. */
 uint64_t replica_agreed_index(const struct replica *r);
 

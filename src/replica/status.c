@@ -1,8 +1,6 @@
 /* Replica: what can be asked. */
 #include "replica/inside.h"
 
-#include "queue/level.h"
-
 #include <string.h>
 
 void
@@ -21,15 +19,10 @@ replica_get_status(const struct replica *r, struct replica_status *ret_status)
     ret_status->differences_total = r->agreement.differences_total;
 }
 
-/* A node that is behind does not know the level yet; but a leader with a hub has said so. */
-enum replica_welcome
-replica_welcome(const struct replica *r)
+bool
+replica_accepts_clients(const struct replica *r)
 {
-    if (r->phase == PHASE_LEADING || gateway_status(r->gateway)->takes_clients)
-        return REPLICA_SERVES;
-    bool is_old = r->state->level < HF_LEVEL_STAY && r->told_commit.term != r->term;
-    return is_old && r->leader != 0 && r->leader != r->id ? REPLICA_RELAYS
-                                                          : REPLICA_WAITS;
+    return r->phase == PHASE_LEADING || gateway_status(r->gateway)->takes_clients;
 }
 
 uint64_t

@@ -182,21 +182,6 @@ check_machine(struct places *p)
     }
 }
 
-/* Followers pass clients on to client-advertise of the leader. */
-static void
-check_advertise(struct places *p)
-{
-    const struct config *c = p->config;
-    struct address a;
-    struct sockaddr_storage at = {0};
-    if (c->initial_cluster.count < 2 || address_parse(c->client_advertise, &a) != ST_OK)
-        return;
-    if (a.host[0] == '\0' || (address_numeric(&a, &at) == ST_OK && is_any(&at)))
-        complain(p, "client-advertise", c->client_advertise,
-                 "the other nodes cannot reach that: name this one, as in "
-                 "node1.example.net:9443");
-}
-
 bool
 config_listen_check(const struct config *c)
 {
@@ -212,6 +197,5 @@ config_listen_check(const struct config *c)
     add_plain(&p, "http-listen", c->http_listen);
     check_ports(&p);
     check_machine(&p);
-    check_advertise(&p);
     return p.is_good;
 }

@@ -1,6 +1,4 @@
-/* Doors: of the configuration. A door's name is what nodes call it among themselves, so
- * it stays: a client that comes to a follower is passed on to the leader's door of that
- * name. */
+/* Builds the table of listeners from the configuration. */
 #include "server/doors.h"
 
 #include "admin/desk.h"
@@ -115,8 +113,9 @@ doors_init(struct doors *d, struct node *n)
     };
     d->pull = pull_options(n, false);
     d->pull_tls = pull_options(n, true);
-    const struct net_door websocket = {
-        .name = "", .protocol = websocket_protocol(), .options = &d->websocket};
+    const struct net_door websocket = {.name = "websocket",
+                                       .protocol = websocket_protocol(),
+                                       .options = &d->websocket};
     const struct net_door pull = {.name = "pull",
                                   .protocol = http_protocol(),
                                   .options = &d->pull,

@@ -70,8 +70,7 @@ route_cb(void *ctx, bool is_serving, uint64_t leader)
 {
     struct node *n = ctx;
     (void)is_serving; /* the turn asks the replica */
-    n->route.leader = leader;
-    n->is_route_dirty = true;
+    n->known_leader = leader;
 }
 
 /* Whatever else the log line will need. False: it is not about what the disk has. */
@@ -159,7 +158,6 @@ up_cb(void *ctx, uint64_t peer)
     struct node *n = ctx;
     if (n->is_failed || n->cluster == NULL)
         return;
-    n->is_route_dirty = true; /* its address may be new */
     replica_peer_up(n->replica, peer, node_now_ms());
     node_tell_logins(n, peer);
 }
@@ -170,7 +168,6 @@ down_cb(void *ctx, uint64_t peer, bool was_refused)
     struct node *n = ctx;
     if (n->is_failed || n->cluster == NULL)
         return;
-    net_probe_relayed(n->net, peer);
     replica_peer_down(n->replica, peer, was_refused, node_now_ms());
 }
 
@@ -296,7 +293,6 @@ open_cluster(struct node *n)
     struct cluster_options options = {
         .id = c->node_id,
         .listen_address = c->cluster_listen,
-        .client_address = c->client_advertise,
         .ca_file = c->cluster_ca,
         .cert_file = c->cluster_cert,
         .key_file = c->cluster_key,
@@ -331,7 +327,6 @@ open_net(struct node *n)
     struct doors doors;
     doors_init(&doors, n);
     const struct net_options options = {
-        .node = c->node_id,
         .doors = doors.items,
         .door_count = doors.count,
         .cert_file = c->client_cert,
@@ -339,7 +334,6 @@ open_net(struct node *n)
         .client_ca_file = c->amqp_client_ca,
         .threads = node_network_threads(n),
         .max_sockets = most_sockets(n),
-        .relay_key = cluster_relay_key(n->cluster),
         .memory = n->memory.net,
         .core_box = &n->box,
         .bell_cb = ring,
@@ -369,7 +363,6 @@ node_open(struct config *config, struct trouble *trouble, struct node **ret_node
     n->config = config;
     n->trouble = trouble;
     node_find_memory(n);
-    n->is_route_dirty = true;
     mailbox_init(&n->box);
     keyring_init(&n->keyring);
     n->desk = desk_new(n);

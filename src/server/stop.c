@@ -26,9 +26,8 @@ begin_draining(struct node *n, bool is_leading, uint64_t now_ms)
     uint64_t drain_ms = is_leading ? 0 : n->config->drain_secs * 1000;
     struct net_counts counts;
     net_get_counts(n->net, &counts);
-    log_event(LOG_INFO, "node.draining", "clients=%llu relays=%llu drain_ms=%llu",
-              (unsigned long long)counts.open_clients,
-              (unsigned long long)counts.open_relays, (unsigned long long)drain_ms);
+    log_event(LOG_INFO, "node.draining", "clients=%llu drain_ms=%llu",
+              (unsigned long long)counts.open_clients, (unsigned long long)drain_ms);
     net_drain(n->net, drain_ms);
     n->drain_until_ms = now_ms + drain_ms + DRAIN_EXTRA_MS;
 }
@@ -38,7 +37,7 @@ is_drained(const struct node *n, uint64_t now_ms)
 {
     struct net_counts counts;
     net_get_counts(n->net, &counts);
-    return counts.open_clients + counts.open_relays == 0 || now_ms >= n->drain_until_ms;
+    return counts.open_clients == 0 || now_ms >= n->drain_until_ms;
 }
 
 void

@@ -17,7 +17,6 @@
 #include "node/members.h"
 #include "node/pages.h"
 #include "node/parts.h"
-#include "queue/level.h"
 
 #include <signal.h>
 #include <string.h>
@@ -55,29 +54,12 @@ handle_passwords(struct node *n, uint64_t now_ms)
             broker_verified(b, v.conn, true);
 }
 
-/* Where clients go: here, to the leader, or they wait. */
+/* Tells the network threads whether new connections start or wait for a leader. */
 static void
-update_route(struct node *n)
+update_serving(struct node *n)
 {
-    struct cluster_peer_info info;
-    enum replica_welcome welcome =
-        n->is_removed ? REPLICA_WAITS : replica_welcome(n->replica);
-    bool has_gateways = broker_level(replica_broker(n->replica)) >= HF_LEVEL_STAY;
-    if (!n->is_route_dirty && welcome == n->welcome &&
-        has_gateways == n->route.has_gateways)
-        return;
-    n->is_route_dirty = false;
-    n->welcome = welcome;
-    n->route.has_gateways = has_gateways;
-    n->route.route = welcome == REPLICA_SERVES ? NET_SERVE : NET_WAIT;
-    if (welcome == REPLICA_RELAYS &&
-        cluster_peer(n->cluster, n->route.leader, &info) == ST_OK &&
-        info.client_address[0] != '\0') {
-        n->route.route = NET_RELAY;
-        memcpy(n->route.address, info.client_address, sizeof n->route.address);
-        memcpy(n->route.relay_key, info.relay_key, sizeof n->route.relay_key);
-    }
-    net_set_route(n->net, &n->route);
+    n->accepts_clients = !n->is_removed && replica_accepts_clients(n->replica);
+    net_set_serving(n->net, n->accepts_clients);
 }
 
 static void
@@ -144,7 +126,7 @@ watch(struct node *n)
 static void
 sync_keys(struct node *n)
 {
-    bool may_be_old = n->route.leader == 0;
+    bool may_be_old = n->known_leader == 0;
     if (!may_be_old && n->keyring.keys->may_be_old) {
         struct rlog_status log;
         rlog_get_status(replica_rlog(n->replica), &log);
@@ -173,7 +155,7 @@ turn_cb(uv_prepare_t *prepare)
     directory_sync(n);
     sync_keys(n);
     directory_count_traffic(n, now);
-    update_route(n);
+    update_serving(n);
     node_watch_disk(n);
     node_watch_memory(n, now);
     bool has_work = send_parcels(n);

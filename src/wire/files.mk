@@ -8,5 +8,4 @@ src_wire_libwire_a_SOURCES = \
 	src/wire/output.c src/wire/output.h \
 	src/wire/prometheus.c src/wire/prometheus.h \
 	src/wire/protocol.h \
-	src/wire/proxy.c src/wire/proxy.h \
 	src/wire/stream.h

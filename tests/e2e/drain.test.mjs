@@ -61,7 +61,7 @@ async function term(child) {
   return { ...end, ms: performance.now() - from };
 }
 
-test("a follower lets its relays go one after the other, and ends with 0", async () => {
+test("a follower closes its clients one after the other, and exits with 0", async () => {
   const leader = await cluster.waitLeader();
   const id = [1, 2, 3].find((n) => n !== leader);
   const child = await adopt(id);

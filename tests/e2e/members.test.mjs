@@ -113,7 +113,7 @@ test("a node that joined and was not added yet says what it is", async () => {
   const peers = JSON.parse(readFileSync(invitation, "utf8")).initial_cluster;
   const set = (key, value) => (t) => t.replace(new RegExp(`^${key} *=.*$`, "m"), `${key} = ${value}`);
   const conf = [set("node-id", 9), set("initial-cluster", peers), set("cluster-listen", `127.0.0.1:${free[0]}`), set("client-listen", `127.0.0.1:${free[1]}`),
-    set("client-advertise", `127.0.0.1:${free[1]}`), set("http-listen", free[2]), set("cluster-cert", join(dir, "c.pem")), set("cluster-key", join(dir, "c.key"))]
+    set("http-listen", free[2]), set("cluster-cert", join(dir, "c.pem")), set("cluster-key", join(dir, "c.key"))]
     .reduce((t, change) => change(t), text.replaceAll("/node1/", "/node9/"));
   writeFileSync(join(dir, "holdfast.conf"), conf);
   assert.equal(run("cluster", "join", "--config", join(dir, "holdfast.conf"), "--invite", invitation).code, 0);

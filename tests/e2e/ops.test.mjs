@@ -73,7 +73,7 @@ test("messages, clients and refusals are counted where they are", async () => {
   assert.ok(value(m, "holdfast_queue_backlog_age_seconds", { queue }) > 0);
   assert.equal(value(m, "holdfast_queue_connections", { queue, role: "publisher", type: "distribute" }), 1);
   assert.equal(value(m, "holdfast_queue_connections", { queue, role: "publisher", type: "copy" }), 1);
-  for (const node of [leader, follower]) assert.ok(value(await scrape(node), "holdfast_connections", { kind: "served" }) >= 1);
+  for (const node of [leader, follower]) assert.ok(value(await scrape(node), "holdfast_connections") >= 1);
 
   const first = await cluster.subscriber(4, { node: places[0] });
   const taken = [];

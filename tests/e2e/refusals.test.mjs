@@ -47,8 +47,7 @@ test("--check-config says that a good config is good", () => {
 });
 
 for (const [what, change, expected] of [
-  ["an address for clients that is none", replace("client-advertise", "nope"), /client-advertise: bad value 'nope'/],
-  ["an address for clients that the other nodes cannot reach", (text) => replace("client-advertise", "0.0.0.0:9443")(replace("initial-cluster", "1=a:1,2=b:2")(text)), /client-advertise: 0\.0\.0\.0:9443: the other nodes cannot reach that/],
+  ["a cluster address without a port", replace("cluster-listen", "nope"), /cluster-listen: bad value 'nope': HOST:PORT is wanted/],
   ["one port for clients and metrics", (text) => replace("http-listen", text.match(/^client-listen = ([^,\n]*)/m)[1])(text), /http-listen: (\S+): client-listen = \1 has that port already/],
   ["one port for nodes and metrics, of all addresses", (text) => replace("http-listen", "127.0.0.1:9453")(replace("cluster-listen", ":9453")(text)), /http-listen: 127\.0\.0\.1:9453: cluster-listen = :9453 has that port already/],
   ["one port for both kinds of clients", (text) => replace("pull-tls-listen", text.match(/^client-listen = ([^,\n]*)/m)[1])(text), /pull-tls-listen: (\S+): client-listen = \1 has that port already/],

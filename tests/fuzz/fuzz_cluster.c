@@ -214,12 +214,8 @@ hello_again(struct slice body, struct bytes *out)
         require(hello.version < FRAME_VERSION_OLDEST);
     if (status != ST_OK)
         return false;
-    require(memchr(hello.client_address, 0, sizeof hello.client_address) != NULL);
+    require(memchr(hello.cluster_address, 0, sizeof hello.cluster_address) != NULL);
     frame_hello_put(out, &hello);
-    /* One of the first version ends behind the client's address. */
-    size_t first = FRAME_HELLO_BYTES_MIN + strlen(hello.client_address);
-    if (body.size < first + 10)
-        out->size = first;
     require(out->size <= body.size);
     bytes_put(out, body.data + out->size, body.size - out->size);
     return true;

@@ -73,7 +73,6 @@ put_config(struct bytes *out, const struct config *c)
     put_members(out, &c->initial_cluster);
     put_text(out, "data-dir", c->data_dir);
     put_listen(out, "client-listen", &c->client_listen);
-    put_text(out, "client-advertise", c->client_advertise);
     put_listen(out, "pull-listen", &c->pull_listen);
     put_listen(out, "pull-tls-listen", &c->pull_tls_listen);
     put_listen(out, "admin-listen", &c->admin_listen);
@@ -143,8 +142,7 @@ fits_lines(const struct config *c)
 {
     return fits_line(&c->client_listen) && fits_line(&c->pull_listen) &&
            fits_line(&c->pull_tls_listen) && fits_line(&c->admin_listen) &&
-           strlen(c->control_socket) <= ITEM_BYTES &&
-           strlen(c->client_advertise) <= ITEM_BYTES;
+           strlen(c->control_socket) <= ITEM_BYTES;
 }
 
 /* Written down and read, it is what it was. */

@@ -1,5 +1,5 @@
 # The libFuzzer targets of src/wire and src/protocol. Included only with --enable-fuzz.
-check_PROGRAMS += tests/fuzz/fuzz-http tests/fuzz/fuzz-frames tests/fuzz/fuzz-request tests/fuzz/fuzz-proxy \
+check_PROGRAMS += tests/fuzz/fuzz-http tests/fuzz/fuzz-frames tests/fuzz/fuzz-request \
 	tests/fuzz/fuzz-inflate tests/fuzz/fuzz-door
 
 tests_fuzz_fuzz_http_SOURCES = tests/fuzz/fuzz_http.c tests/fuzz/fuzz.h
@@ -13,10 +13,6 @@ tests_fuzz_fuzz_frames_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
 tests_fuzz_fuzz_request_SOURCES = tests/fuzz/fuzz_request.c tests/fuzz/fuzz.h
 tests_fuzz_fuzz_request_LDADD = $(PROTOCOL_LIBS)
 tests_fuzz_fuzz_request_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
-
-tests_fuzz_fuzz_proxy_SOURCES = tests/fuzz/fuzz_proxy.c tests/fuzz/fuzz.h
-tests_fuzz_fuzz_proxy_LDADD = $(PROTOCOL_LIBS)
-tests_fuzz_fuzz_proxy_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
 
 tests_fuzz_fuzz_inflate_SOURCES = tests/fuzz/fuzz_inflate.c tests/fuzz/fuzz.h
 tests_fuzz_fuzz_inflate_LDADD = $(PROTOCOL_LIBS)

@@ -16,7 +16,7 @@ sim_conn_find(const struct sim *s, uint64_t number)
 }
 
 static struct sim_conn *
-conn_new(struct sim *s, uint32_t client, const struct sim_node *n, uint32_t relay)
+conn_new(struct sim *s, uint32_t client, const struct sim_node *n)
 {
     if (s->conn_count == s->conn_capacity) {
         s->conn_capacity = s->conn_capacity == 0 ? 256 : s->conn_capacity * 2;
@@ -30,7 +30,6 @@ conn_new(struct sim *s, uint32_t client, const struct sim_node *n, uint32_t rela
     c->opened_us = s->now_us;
     list_init(&c->answers);
     list_init(&c->news);
-    c->relay = relay;
     c->reign = n->reign;
     c->is_client_open = c->is_server_open = true;
     return c;
@@ -43,11 +42,11 @@ sim_conn_open(struct sim *s, uint32_t client)
     if (!n->is_alive || n->is_dying || s->now_us < n->paused_until_us)
         return NULL;
     if (s->is_newest)
-        return s->has_queue && replica_welcome(n->replica) == REPLICA_SERVES
-                   ? conn_new(s, client, n, 0)
+        return s->has_queue && replica_accepts_clients(n->replica)
+                   ? conn_new(s, client, n)
                    : NULL;
     if (n->is_serving)
-        return conn_new(s, client, n, 0);
+        return conn_new(s, client, n);
     uint64_t id = n->known_leader;
     if (id == 0 || id == n->id || sim_is_cut(s, n->id, (uint32_t)id) ||
         sim_is_cut(s, (uint32_t)id, n->id))
@@ -55,7 +54,7 @@ sim_conn_open(struct sim *s, uint32_t client)
     struct sim_node *leader = &s->nodes[id];
     if (!leader->is_alive || !leader->is_serving)
         return NULL;
-    return conn_new(s, client, leader, n->id);
+    return conn_new(s, client, leader);
 }
 
 void
@@ -83,21 +82,13 @@ sim_conn_learned(struct sim *s, struct sim_conn *c)
         c->doubt_us = s->now_us;
 }
 
-/* 0: it cannot pass the relay. */
 static uint64_t
-way_us(struct sim *s, struct sim_conn *c)
+way_us(struct sim *s)
 {
     uint64_t way = sim_range(s, 50, 2000);
     if (sim_chance(s, 5))
         way = sim_range(s, 10000, 200000);
-    if (c->relay == 0)
-        return way;
-    const struct sim_node *relay = &s->nodes[c->relay];
-    if (sim_is_cut(s, c->relay, c->node) || sim_is_cut(s, c->node, c->relay))
-        return 0;
-    if (s->now_us < relay->paused_until_us)
-        way += relay->paused_until_us - s->now_us;
-    return way + sim_range(s, 50, 1500);
+    return way;
 }
 
 static uint64_t
@@ -177,9 +168,7 @@ sim_conn_send(struct sim *s, struct sim_conn *c, struct parcel *parcel)
         c->has_login = true;
     if (parcel->kind == PARCEL_LOGIN)
         c->role = CONTAINER_OF(parcel, struct request, parcel)->login->role;
-    uint64_t way = way_us(s, c);
-    if (way == 0)
-        get_stuck(s, c);
+    uint64_t way = way_us(s);
     if (c->is_stuck || !c->is_server_open) {
         parcel_free(parcel);
         return;
@@ -238,19 +227,6 @@ sim_conns_hang_up(struct sim *s, const struct sim_node *n, bool is_dead)
         struct sim_conn *c = s->conns[i];
         if (c->node == n->id)
             end_server(s, c, is_dead);
-        else if (c->relay == n->id && is_dead && c->is_client_open)
-            get_stuck(s, c);
-    }
-}
-
-void
-sim_conns_end_relays(struct sim *s, const struct sim_node *n)
-{
-    for (uint64_t i = 0; i < s->conn_count; i++) {
-        struct sim_conn *c = s->conns[i];
-        if (c->relay == n->id && c->node != n->known_leader && n->known_leader != 0 &&
-            c->is_client_open)
-            get_stuck(s, c);
     }
 }
 
@@ -269,16 +245,6 @@ sim_conns_cut_one(struct sim *s)
             get_stuck(s, c);
             return;
         }
-    }
-}
-
-void
-sim_conns_paused(struct sim *s, const struct sim_node *n, uint64_t length_us)
-{
-    for (uint64_t i = 0; i < s->conn_count && length_us > 1000000; i++) {
-        struct sim_conn *c = s->conns[i];
-        if (c->relay == n->id && c->is_client_open)
-            get_stuck(s, c);
     }
 }
 
@@ -321,9 +287,7 @@ deliver(struct sim *s, struct sim_node *n, struct parcel *parcel)
     }
     if (parcel->kind == PARCEL_DELIVERY)
         note_delivery(s, c, parcel);
-    uint64_t way = way_us(s, c);
-    if (way == 0)
-        get_stuck(s, c);
+    uint64_t way = way_us(s);
     bool is_end = ends_it(parcel);
     if (c->is_client_open && !c->is_stuck) {
         words_passed(s, c, parcel);

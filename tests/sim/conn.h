@@ -1,7 +1,5 @@
-/* Connections of clients: from a client, through a relaying node or not, to the node
- * that serves it. Both directions keep their order. Either end may let go; the other
- * learns it later. In seeds of the newest level nobody relays: any node serves it, under
- * one leader after the other. */
+/* Simulated connections between a client and the node that serves it. Both directions
+ * keep their order. Either end may close, and the other end learns that later. */
 #ifndef HF_SIM_CONN_H
 #define HF_SIM_CONN_H
 
@@ -11,7 +9,6 @@ struct sim_conn {
     uint64_t number; /* never used again */
     uint32_t client;
     uint32_t node;       /* that serves it */
-    uint32_t relay;      /* that passes it on, 0 = none */
     uint32_t leader;     /* whose state its last word is judged by */
     uint64_t reign;      /* the last one that has had to do with it */
     bool is_client_open; /* the client has not let go, and does not know better */

@@ -167,7 +167,6 @@ pause_node(struct sim *s, const struct deed *d)
         s->now_us < n->paused_until_us)
         return false;
     n->paused_until_us = s->now_us + length_us;
-    sim_conns_paused(s, n, length_us);
     return true;
 }
 

@@ -72,7 +72,6 @@ route_cb(void *ctx, bool is_serving, uint64_t leader)
 {
     struct sim_node *n = ctx;
     struct sim *s = n->sim;
-    uint64_t old_leader = n->known_leader;
     n->known_leader = leader;
     if (is_serving && !n->is_serving)
         begin_reign(s, n);
@@ -82,8 +81,6 @@ route_cb(void *ctx, bool is_serving, uint64_t leader)
             sim_conns_hang_up(s, n, false);
     }
     n->is_serving = is_serving;
-    if (leader != old_leader)
-        sim_conns_end_relays(s, n);
 }
 
 static void
@@ -357,7 +354,7 @@ let_out(struct sim *s, struct sim_node *n)
     replica_take_parcels(n->replica, sim_node_now_ms(s), &chain);
     sim_conns_deliver(s, n, &chain);
     n->is_told_gone = false;
-    if (replica_welcome(n->replica) == REPLICA_SERVES)
+    if (replica_accepts_clients(n->replica))
         n->welcomed_us = s->now_us;
 }
 

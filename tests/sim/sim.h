@@ -317,14 +317,10 @@ void sim_clients_close(struct sim *s);
 void sim_client_event(struct sim *s, struct sim_event *event);
 
 /* conn.c */
-/* The node closed all connections without a word, or died: also those it relays. */
+/* The node closed all connections without a word, or died. */
 void sim_conns_hang_up(struct sim *s, const struct sim_node *n, bool is_dead);
-/* A follower closes its relays when it follows another leader. */
-void sim_conns_end_relays(struct sim *s, const struct sim_node *n);
 /* Nothing passes on one of them any more; its ends learn it later. */
 void sim_conns_cut_one(struct sim *s);
-/* The node stops for so long. */
-void sim_conns_paused(struct sim *s, const struct sim_node *n, uint64_t length_us);
 /* Parcels leave a node; takes them. */
 void sim_conns_deliver(struct sim *s, struct sim_node *n, struct mail_chain *chain);
 /* A parcel arrives at a node: whether its connection is still there. */

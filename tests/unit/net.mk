@@ -16,7 +16,6 @@ tests_unit_test_net_SOURCES = \
 	tests/unit/net/test_node.c \
 	tests/unit/net/test_ops.c \
 	tests/unit/net/test_parts.c \
-	tests/unit/net/test_proxy.c \
-	tests/unit/net/test_relay.c \
-	tests/unit/net/test_unread.c
+	tests/unit/net/test_unread.c \
+	tests/unit/net/test_waiting.c
 tests_unit_test_net_LDADD = $(NET_LIBS) $(UNIT_LIBS)

@@ -8,6 +8,5 @@ tests_unit_test_wire_SOURCES = \
 	tests/unit/wire/test_http.c \
 	tests/unit/wire/test_http_host.c \
 	tests/unit/wire/test_output.c \
-	tests/unit/wire/test_prometheus.c \
-	tests/unit/wire/test_proxy.c
+	tests/unit/wire/test_prometheus.c
 tests_unit_test_wire_LDADD = src/wire/libwire.a $(PARCEL_LIBS) $(UNIT_LIBS)

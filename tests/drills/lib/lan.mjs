@@ -54,7 +54,7 @@ export class Lan {
     const doors = "# local-cluster looks in here for the doors: amqp-tls-listen pull-tls-listen";
     writeFileSync(join(bin, "holdfastd"), ["#!/bin/sh", doors, "case $2 in", ...starts, "esac\n"].join("\n"), { mode: 0o755 });
     symlinkSync(resolve(program("ctl", "holdfastctl")), join(bin, "holdfastctl"));
-    const ports = { "cluster-listen": 7000, "client-listen": 9443, "client-advertise": 9443, "amqp-tls-listen": 5671, "pull-tls-listen": 9444 };
+    const ports = { "cluster-listen": 7000, "client-listen": 9443, "amqp-tls-listen": 5671, "pull-tls-listen": 9444 };
     const addresses = Object.fromEntries(Object.entries(ports).map(([key, port]) => [key, `${hostOf("{id}")}:${port}`]));
     process.env.HOLDFAST_BIN = bin; // also for a node that is started again
     const cluster = await Cluster.up({ set: { "initial-cluster": IDS.map((id) => `${id}=${hostOf(id)}:7000`).join(), ...addresses, ...set } });

@@ -117,8 +117,6 @@ raw_hello(unsigned id)
 {
     struct frame_hello hello = {.version = FRAME_VERSION, .node = id};
     memset(hello.cluster_id, 0xc1, sizeof hello.cluster_id);
-    memset(hello.relay_key, 0x11, sizeof hello.relay_key);
-    strcpy(hello.client_address, "raw:1");
     return hello;
 }
 

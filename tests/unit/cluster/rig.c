@@ -134,14 +134,11 @@ struct cluster_options
 rig_options(struct rig *r, unsigned id)
 {
     static char listen_address[RIG_NODES + 1][64];
-    static char client_address[RIG_NODES + 1][64];
     struct cluster_options options = {.id = id};
 
     snprintf(listen_address[id], 64, "127.0.0.1:%u", r->nodes[id].port);
-    snprintf(client_address[id], 64, "client-%u:443", id);
     memset(options.cluster_id, 0xc1, sizeof options.cluster_id);
     options.listen_address = listen_address[id];
-    options.client_address = client_address[id];
     options.ca_file = rig_path(r, 0, ".ca");
     options.cert_file = rig_path(r, id, ".crt");
     options.key_file = rig_path(r, id, ".key");

@@ -12,7 +12,7 @@
 static const uint8_t vector_keepalive[] = {0, 0, 0,    0,    32,   0,
                                            0, 0, 0x01, 0xa6, 0x0d, 0x5b};
 
-#define FIRST_VERSION_BYTES (74 + 9) /* of example() without what came later */
+#define ADDRESS_OFFSET 50 /* in the body of a hello */
 
 static struct frame_hello
 example(void)
@@ -21,9 +21,6 @@ example(void)
         .version = 1, .features = 5, .node = 0x0102030405060708};
     for (uint8_t i = 0; i < 16; i++)
         hello.cluster_id[i] = i;
-    for (uint8_t i = 0; i < 32; i++)
-        hello.relay_key[i] = (uint8_t)(0x80 + i);
-    strcpy(hello.client_address, "[::1]:443");
     hello.members_index = 77;
     strcpy(hello.cluster_address, "10.0.0.1:9453");
     return hello;
@@ -76,18 +73,17 @@ START_TEST(a_hello_survives_the_round_trip)
     struct frame_hello hello = example();
     struct frame_hello back;
     frame_hello_put(&out, &hello);
-    ck_assert_uint_eq(out.size, FIRST_VERSION_BYTES + 8 + 2 + 13);
+    ck_assert_uint_eq(out.size, ADDRESS_OFFSET + 13);
     ck_assert_int_eq(frame_hello_read(slice_of(out.data, out.size), &back), ST_OK);
     ck_assert_mem_eq(&back, &hello, sizeof hello);
     /* What later versions append is ignored. */
     bytes_put_text(&out, "later");
     ck_assert_int_eq(frame_hello_read(slice_of(out.data, out.size), &back), ST_OK);
-    ck_assert_str_eq(back.client_address, "[::1]:443");
+    ck_assert_str_eq(back.cluster_address, "10.0.0.1:9453");
     bytes_fini(&out);
 }
 END_TEST
 
-/* But for one that ends where the first version's did, or in what it would not read. */
 START_TEST(every_truncation_of_a_hello_is_invalid)
 {
     struct bytes out = {0};
@@ -97,10 +93,9 @@ START_TEST(every_truncation_of_a_hello_is_invalid)
         struct frame_hello back = {0};
         uint8_t *exact = malloc(size + 1); /* the sanitizer sees a read behind it */
         memcpy(exact + 1, out.data, size);
-        bool is_old = size >= FIRST_VERSION_BYTES && size < FIRST_VERSION_BYTES + 10;
         ck_assert_int_eq(frame_hello_read(slice_of(exact + 1, size), &back),
-                         is_old ? ST_OK : ST_INVALID);
-        ck_assert_uint_eq(back.node, is_old ? hello.node : 0);
+                         ST_INVALID);
+        ck_assert_uint_eq(back.node, 0);
         ck_assert_str_eq(back.cluster_address, "");
         free(exact);
     }
@@ -130,7 +125,7 @@ START_TEST(a_hello_with_a_bad_field_is_turned_down)
     frame_hello_put(&out, &hello);
     static const char bad[] = {' ', '\n', '\x7f', '\x80', '\0'};
     for (size_t i = 0; i < sizeof bad; i++) {
-        out.data[76] = (uint8_t)bad[i];
+        out.data[ADDRESS_OFFSET + 2] = (uint8_t)bad[i];
         ck_assert_int_eq(frame_hello_read(slice_of(out.data, out.size), &back),
                          ST_INVALID);
     }
@@ -143,11 +138,11 @@ START_TEST(a_long_address_is_cut_and_a_longer_one_refused)
     struct bytes out = {0};
     struct frame_hello hello = example();
     struct frame_hello back;
-    memset(hello.client_address, 'a', sizeof hello.client_address);
+    memset(hello.cluster_address, 'a', sizeof hello.cluster_address);
     frame_hello_put(&out, &hello);
     ck_assert_int_eq(frame_hello_read(slice_of(out.data, out.size), &back), ST_OK);
-    ck_assert_uint_eq(strlen(back.client_address), 127);
-    put_u16(out.data + 72, 128);
+    ck_assert_uint_eq(strlen(back.cluster_address), 127);
+    put_u16(out.data + ADDRESS_OFFSET - 2, 128);
     bytes_put_u8(&out, 'a');
     ck_assert_int_eq(frame_hello_read(slice_of(out.data, out.size), &back), ST_INVALID);
     bytes_fini(&out);

@@ -168,14 +168,11 @@ START_TEST(thousands_of_small_frames_arrive_in_order)
 }
 END_TEST
 
-START_TEST(peers_learn_address_and_relay_key_of_each_other)
+START_TEST(peers_learn_the_version_of_each_other)
 {
     start_all();
     struct cluster_peer_info info;
     ck_assert_int_eq(cluster_peer(rig.nodes[1].cluster, 3, &info), ST_OK);
-    ck_assert_str_eq(info.client_address, "client-3:443");
-    ck_assert_mem_eq(info.relay_key, cluster_relay_key(rig.nodes[3].cluster), 32);
-    ck_assert_mem_ne(info.relay_key, cluster_relay_key(rig.nodes[1].cluster), 32);
     ck_assert_uint_eq(info.version, 1);
     ck_assert_int_eq(cluster_peer(rig.nodes[1].cluster, 1, &info), ST_NOTFOUND);
     ck_assert_int_eq(cluster_peer(rig.nodes[1].cluster, 4, &info), ST_NOTFOUND);
@@ -203,11 +200,9 @@ START_TEST(a_stopped_peer_is_reported_refused)
 }
 END_TEST
 
-START_TEST(a_restarted_peer_is_found_again_with_a_new_key)
+START_TEST(a_restarted_peer_is_found_again)
 {
     start_all();
-    uint8_t old_key[32];
-    memcpy(old_key, cluster_relay_key(rig.nodes[3].cluster), sizeof old_key);
     for (int round = 1; round <= 3; round++) {
         rig_stop(&rig, 3);
         ck_assert(rig_run(&rig, 1000, is_down_everywhere, NULL));
@@ -218,10 +213,6 @@ START_TEST(a_restarted_peer_is_found_again_with_a_new_key)
         rig.nodes[1].ups[3] = rig.nodes[2].ups[3] = 1;
         rig.nodes[1].downs[3] = rig.nodes[2].downs[3] = 0;
     }
-    struct cluster_peer_info info;
-    ck_assert_int_eq(cluster_peer(rig.nodes[1].cluster, 3, &info), ST_OK);
-    ck_assert_mem_ne(info.relay_key, old_key, 32);
-    ck_assert_mem_eq(info.relay_key, cluster_relay_key(rig.nodes[3].cluster), 32);
 }
 END_TEST
 
@@ -377,9 +368,9 @@ links_suite(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, frames_of_all_sizes_arrive_in_order_and_intact);
     tcase_add_test(tcase, thousands_of_small_frames_arrive_in_order);
-    tcase_add_test(tcase, peers_learn_address_and_relay_key_of_each_other);
+    tcase_add_test(tcase, peers_learn_the_version_of_each_other);
     tcase_add_test(tcase, a_stopped_peer_is_reported_refused);
-    tcase_add_test(tcase, a_restarted_peer_is_found_again_with_a_new_key);
+    tcase_add_test(tcase, a_restarted_peer_is_found_again);
     tcase_add_test(tcase,
                    a_refused_frame_closes_the_connection_and_is_not_a_dead_process);
     tcase_add_test(tcase, a_storm_of_refused_frames_is_slowed_down);

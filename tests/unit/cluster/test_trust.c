@@ -128,10 +128,11 @@ greet_changed(const struct frame_hello *hello)
 START_TEST(a_proper_hello_is_answered)
 {
     struct frame_hello hello = raw_hello(3);
+    hello.members_index = 77;
     ck_assert_int_eq(greet_changed(&hello), 0);
     struct cluster_peer_info info;
     ck_assert_int_eq(cluster_peer(rig.nodes[1].cluster, 3, &info), ST_OK);
-    ck_assert_str_eq(info.client_address, "raw:1");
+    ck_assert_uint_eq(info.members_index, 77);
 }
 END_TEST
 

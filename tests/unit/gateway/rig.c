@@ -203,7 +203,7 @@ rig_begin(void)
     (void)rig_create("demo");
     rig_run(300);
     for (int node = 1; node <= NODES; node++)
-        ck_assert_int_eq(replica_welcome(rig_replica(node)), REPLICA_SERVES);
+        ck_assert(replica_accepts_clients(rig_replica(node)));
     return &rig;
 }
 

@@ -36,7 +36,7 @@ START_TEST(clients_wait_ten_seconds_for_a_leader)
     rig_ask(HOME, rig_message(1, "a"));
     rig_run(LIMIT_STAY_MS - 100);
     expect_told(HOME, "");
-    ck_assert_int_eq(replica_welcome(rig_replica(HOME)), REPLICA_WAITS);
+    ck_assert(!replica_accepts_clients(rig_replica(HOME)));
     rig_run(2500);
     expect_told(HOME, "1:close");
     rig_ask(HOME, rig_message(1, "b"));
@@ -121,13 +121,13 @@ START_TEST(a_node_that_lags_is_waited_for_once_and_takes_no_new_clients)
     uint64_t batch = rig_create("first");
     rig_run(700);
     ck_assert_int_eq(rig_batch_status(batch), ST_OK);
-    ck_assert_int_eq(replica_welcome(rig_replica(HOME)), REPLICA_WAITS);
+    ck_assert(!replica_accepts_clients(rig_replica(HOME)));
     batch = rig_create("second");
     rig_run(5);
     ck_assert_int_eq(rig_batch_status(batch), ST_OK);
     rig->loses[OLD][HOME] = LOSES_NOTHING;
     rig_run(1000);
-    ck_assert_int_eq(replica_welcome(rig_replica(HOME)), REPLICA_SERVES);
+    ck_assert(replica_accepts_clients(rig_replica(HOME)));
 }
 END_TEST
 
@@ -184,7 +184,7 @@ START_TEST(new_clients_wait_while_those_that_are_gone_have_left_much)
     rig->loses[HOME][OLD] = LOSES_CHANNEL;
     for (uint64_t conn = 1; conn <= 16; conn++) {
         struct request *r = rig_login(conn, ROLE_PUBLISHER);
-        ck_assert_int_eq(replica_welcome(rig_replica(HOME)), REPLICA_SERVES);
+        ck_assert(replica_accepts_clients(rig_replica(HOME)));
         r->login->publish =
             (struct publish_fields){blob_get(body), .fields = message_fields_default()};
         rig_ask(HOME, r);
@@ -192,10 +192,10 @@ START_TEST(new_clients_wait_while_those_that_are_gone_have_left_much)
         rig_run(1);
     }
     blob_put(body);
-    ck_assert_int_eq(replica_welcome(rig_replica(HOME)), REPLICA_WAITS);
+    ck_assert(!replica_accepts_clients(rig_replica(HOME)));
     rig->loses[HOME][OLD] = LOSES_NOTHING;
     rig_run(1000);
-    ck_assert_int_eq(replica_welcome(rig_replica(HOME)), REPLICA_SERVES);
+    ck_assert(replica_accepts_clients(rig_replica(HOME)));
 }
 END_TEST
 

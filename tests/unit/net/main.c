@@ -11,10 +11,10 @@
 enum { PROCESSES = 3, SUITES = 8 };
 
 static Suite *(*const suites[PROCESSES][SUITES])(void) = {
-    {suite_relay, suite_flow},
+    {suite_waiting, suite_flow},
     {suite_ops, suite_limits},
-    {suite_parts, suite_line, suite_login, suite_unread, suite_proxy, suite_hostile,
-     suite_node, suite_many},
+    {suite_parts, suite_line, suite_login, suite_unread, suite_hostile, suite_node,
+     suite_many},
 };
 
 static int

@@ -166,25 +166,22 @@ open_net(struct rig *r, const struct rig_options *options)
     static const char *const addresses[] = {"127.0.0.1:0"};
     char cert[96];
     char key_file[96];
-    uint8_t key[32];
-    memset(key, RIG_KEY_BYTE, sizeof(key));
     snprintf(cert, sizeof(cert), "%s/cert.pem", r->dir);
     snprintf(key_file, sizeof(key_file), "%s/key.pem", r->dir);
     const struct websocket_options websocket = {
         "demo", "", OR_DEFAULT(options->allowed_origins, ""), {"self-hosted", "local"}};
     const struct net_door doors[] = {
-        {"", websocket_protocol(), &websocket, false, false, false, addresses, 1},
+        {"websocket", websocket_protocol(), &websocket, false, false, false, addresses,
+         1},
         {"line", line_protocol(), NULL, true, false, false, addresses, 1},
     };
     struct net_options net = {
-        .node = options->node == 0 ? 1 : options->node,
         .doors = doors,
-        .door_count = options->without_line ? 1 : 2,
+        .door_count = 2,
         .cert_file = cert,
         .key_file = key_file,
         .threads = options->threads == 0 ? 1 : options->threads,
         .max_sockets = options->max_sockets == 0 ? UINT32_MAX : options->max_sockets,
-        .relay_key = key,
         .memory = {OR_DEFAULT(options->memory.unread_bytes, 128u << 20),
                    OR_DEFAULT(options->memory.unanswered_bytes, 32u << 20),
                    OR_DEFAULT(options->memory.strangers_bytes, 32u << 20)},
@@ -215,8 +212,7 @@ rig_open(struct rig *r, const struct rig_options *options)
     open_net(r, options);
     if (!options->without_queue)
         rig_set_queue(r, &options->queue);
-    if (!options->is_waiting)
-        rig_serve(r);
+    rig_set_serving(r, !options->is_waiting);
     ck_assert_int_eq(pthread_create(&r->thread, NULL, run, r), 0);
 }
 
@@ -254,33 +250,12 @@ rig_close(struct rig *r)
 
 /* --- What the core decides --- */
 
-static void
-set_route(struct rig *r, const struct net_target *target)
+void
+rig_set_serving(struct rig *r, bool is_serving)
 {
     pthread_mutex_lock(&r->lock);
-    net_set_route(r->net, target);
+    net_set_serving(r->net, is_serving);
     pthread_mutex_unlock(&r->lock);
-}
-
-void
-rig_serve(struct rig *r)
-{
-    set_route(r, &(struct net_target){.route = NET_SERVE});
-}
-
-void
-rig_no_route(struct rig *r)
-{
-    set_route(r, &(struct net_target){.route = NET_WAIT});
-}
-
-void
-rig_relay_to(struct rig *r, uint64_t leader, const char *address, uint8_t key_byte)
-{
-    struct net_target target = {.route = NET_RELAY, .leader = leader};
-    snprintf(target.address, sizeof(target.address), "%s", address);
-    memset(target.relay_key, key_byte, sizeof(target.relay_key));
-    set_route(r, &target);
 }
 
 /* With the lock. */

@@ -9,10 +9,9 @@
 #include <check.h>
 #include <pthread.h>
 
-#define RIG_QUEUE    7
-#define RIG_CLOSED   8192
-#define RIG_WAIT_MS  60000
-#define RIG_KEY_BYTE 0x42 /* of which its relay key is made */
+#define RIG_QUEUE   7
+#define RIG_CLOSED  8192
+#define RIG_WAIT_MS 60000
 
 struct rig_closed {
     uint64_t conn;
@@ -21,12 +20,9 @@ struct rig_closed {
 };
 
 struct rig_options {
-    uint64_t node;        /* 0 = 1 */
-    unsigned threads;     /* 0 = 1 */
-    enum net_route route; /* what it begins with, set when is_routed */
-    bool is_waiting;      /* no route: NET_WAIT */
+    unsigned threads; /* 0 = 1 */
+    bool is_waiting;  /* starts without a leader */
     bool without_queue;
-    bool without_line;      /* only WebSocket is spoken */
     struct net_queue queue; /* fields that are 0 get defaults */
     const char *allowed_origins;
     struct net_memory memory;
@@ -62,11 +58,7 @@ struct rig {
 
 void rig_open(struct rig *r, const struct rig_options *options); /* NULL: defaults */
 void rig_close(struct rig *r);
-void rig_serve(struct rig *r);
-/* To the node of another rig; key_byte is what its relay key is made of. */
-void
-rig_relay_to(struct rig *r, uint64_t leader, const char *address, uint8_t key_byte);
-void rig_no_route(struct rig *r);
+void rig_set_serving(struct rig *r, bool is_serving);
 void rig_set_queue(struct rig *r, const struct net_queue *queue);
 /* Answers what was held, and no longer holds. */
 void rig_release(struct rig *r);

@@ -124,45 +124,7 @@ START_TEST(a_line_that_never_ends_ends_the_connection)
 }
 END_TEST
 
-/* The follower passes bytes on, and names the door that they came to. */
-static void
-open_follower(struct rig *follower)
-{
-    struct rig_options options = {.node = 2, .is_waiting = true};
-    char address[64];
-    snprintf(address, sizeof(address), "127.0.0.1:%u", rig.port);
-    rig_open(follower, &options);
-    rig_relay_to(follower, 1, address, RIG_KEY_BYTE);
-    client_free(&client);
-    client_connect(&client, follower->line_port);
-}
-
-START_TEST(a_followers_client_comes_to_the_same_door)
-{
-    static struct rig follower;
-    open_follower(&follower);
-    say("SUB demo\n");
-    expect("ok 0\n");
-    rig_close(&follower);
-}
-END_TEST
-
-START_TEST(a_door_that_the_leader_does_not_have_stays_closed)
-{
-    static struct rig follower;
-    struct rig_options options = {.without_line = true};
-    client_free(&client);
-    rig_close(&rig);
-    rig_open(&rig, &options);
-    open_follower(&follower);
-    say("SUB demo\n");
-    expect_end();
-    rig_close(&follower);
-}
-END_TEST
-
-static void
-subscribe_in_tls(void)
+START_TEST(a_header_asks_for_tls)
 {
     say("START");
     test_nap(); /* or it would come whole */
@@ -171,15 +133,6 @@ subscribe_in_tls(void)
     client_tls(&client);
     ck_assert(client_send(&client, "SUB demo\n", 9) && client_need(&client, 5));
     ck_assert_mem_eq(client.in.data, "ok 0\n", 5);
-}
-
-START_TEST(a_header_asks_for_tls_also_through_a_follower)
-{
-    static struct rig follower;
-    subscribe_in_tls();
-    open_follower(&follower);
-    subscribe_in_tls();
-    rig_close(&follower);
 }
 END_TEST
 
@@ -234,9 +187,7 @@ suite_line(void)
     tcase_add_test(t, a_protocol_that_is_busy_is_given_nothing);
     tcase_add_test(t, who_is_to_go_hears_its_protocols_last_words);
     tcase_add_test(t, a_line_that_never_ends_ends_the_connection);
-    tcase_add_test(t, a_followers_client_comes_to_the_same_door);
-    tcase_add_test(t, a_door_that_the_leader_does_not_have_stays_closed);
-    tcase_add_test(t, a_header_asks_for_tls_also_through_a_follower);
+    tcase_add_test(t, a_header_asks_for_tls);
     tcase_add_test(t, plain_text_behind_the_header_for_tls_is_never_taken);
     tcase_add_test(t, a_protocol_that_wants_room_writes_as_the_socket_takes);
     tcase_add_test(t, what_a_stalled_client_sent_before_it_closed_is_taken);

@@ -1,4 +1,4 @@
-/* Tests of what the node does with its net: routes, certificates, ports, drain,
+/* Tests of what the node does with its net: probes, certificates, ports, drain,
  * traffic, and having no descriptors left. */
 #include "certificate.h"
 #include "client.h"
@@ -33,19 +33,30 @@ tear_down(void)
     rig_close(&rig);
 }
 
-START_TEST(clients_are_closed_without_a_reply_when_this_node_no_longer_leads)
+START_TEST(a_probe_closes_only_a_client_that_does_not_reply)
 {
+    struct client silent = {0};
+    client_login(&client, rig.port, "subscriber");
+    rig_send_bare(&rig, rig_last_conn(&rig), PARCEL_PROBE);
+    ck_assert_int_eq(client_read(&client).opcode, FRAME_PING & 15);
+    ck_assert(client_send_frame(&client, FRAME_PONG, "", 0));
+    client_login(&silent, rig.port, "subscriber");
+    uint64_t conn = rig_last_conn(&rig);
+    /* The probe is repeated because a login in the same millisecond counts as a reply. */
+    AWAIT((rig_send_bare(&rig, conn, PARCEL_PROBE),
+           rig_read(&rig, &rig.closed_count) == 1));
+    ck_assert_uint_eq(rig_closed_of(&rig, conn).conn, conn);
+    ck_assert(client_send_text(&client, "{\"capacity\":2}"));
+    client_expect(&client, LOGIN_OK);
+    client_free(&silent);
+}
+END_TEST
+
+START_TEST(a_login_carries_the_address_of_the_client)
+{
+    static const uint8_t loopback[LOGIN_SOURCE_BYTES] = {4, 127, 0, 0, 1};
     client_login(&client, rig.port, "publisher");
-    rig_hold(&rig);
-    ck_assert(client_send_text(&client, PUBLISH));
-    rig_await_held(&rig, 1);
-    rig_no_route(&rig);
-    rig_release(&rig);
-    ck_assert_int_eq(client_read(&client).opcode, -1);
-    rig_await_closed(&rig, 1);
-    client_free(&client);
-    rig_serve(&rig);
-    client_login(&client, rig.port, "publisher");
+    ck_assert_mem_eq(rig.last_source, loopback, sizeof loopback);
 }
 END_TEST
 
@@ -69,7 +80,6 @@ START_TEST(a_port_in_use_is_told)
     char address[64];
     char cert[96];
     char key_file[96];
-    uint8_t key[32] = {0};
     snprintf(address, sizeof(address), "127.0.0.1:%u", rig.port);
     snprintf(cert, sizeof(cert), "%s/cert.pem", rig.dir);
     snprintf(key_file, sizeof(key_file), "%s/key.pem", rig.dir);
@@ -84,13 +94,11 @@ START_TEST(a_port_in_use_is_told)
     };
     struct net_options options = {
         .max_sockets = UINT32_MAX,
-        .node = 2,
         .doors = &door,
         .door_count = 1,
         .cert_file = cert,
         .key_file = key_file,
         .threads = 1,
-        .relay_key = key,
         .core_box = &rig.core_box,
     };
     struct net *n = NULL;
@@ -282,8 +290,8 @@ suite_node(void)
     TCase *t = tcase_create("node");
     tcase_set_timeout(t, 60);
     tcase_add_checked_fixture(t, set_up, tear_down);
-    tcase_add_test(t,
-                   clients_are_closed_without_a_reply_when_this_node_no_longer_leads);
+    tcase_add_test(t, a_probe_closes_only_a_client_that_does_not_reply);
+    tcase_add_test(t, a_login_carries_the_address_of_the_client);
     tcase_add_test(t, clients_of_all_threads_are_served);
     tcase_add_test(t, a_port_in_use_is_told);
     tcase_add_test(t, certificates_are_swapped_whole_or_not_at_all);

@@ -1,10 +1,8 @@
 /* Tests of the parts that need no socket. */
 #include "net/admission.h"
 #include "net/directory.h"
-#include "net/replay.h"
 #include "net/socket.h"
 #include "suites.h"
-#include "tests/unit/quiet.h"
 
 #include <netinet/in.h>
 #include <string.h>
@@ -132,7 +130,6 @@ START_TEST(who_has_logged_in_does_not_go)
     admission_leave(&admission, come(v4(1), 0));
     admission_leave(&admission, come(v4(1), 1)); /* both hold their sockets */
     ck_assert_ptr_null(come(v4(2), 2));
-    ck_assert(!admission_add_socket(&admission));
     ck_assert_uint_eq(rings, 0);
     close_admission(NULL, 0);
 }
@@ -147,11 +144,6 @@ START_TEST(an_address_with_too_many_pays_itself)
     admission_run_asked(&admission, 0);
     ck_assert_uint_eq(gone_count, 1);
     ck_assert_int_eq(gone[0], 0);
-    ck_assert(admission_move(&admission, e[2], &(struct sockaddr_storage){0}));
-    struct sockaddr_storage other = v6(2, 2);
-    ck_assert(admission_move(&admission, e[2], &other)); /* a client behind a relay */
-    admission_run_asked(&admission, 0);
-    ck_assert_int_eq(gone[1], 1);
     close_admission(e, 3);
 }
 END_TEST
@@ -166,41 +158,6 @@ START_TEST(one_that_has_to_go_before_it_arrives_is_told_when_it_does)
     ck_assert(!admission_own(early, on_gone, NULL));
     ck_assert_uint_eq(gone_count, 0);
     close_admission(e, 2);
-}
-END_TEST
-
-START_TEST(a_counter_is_accepted_once)
-{
-    static struct replay r;
-    quiet();
-    replay_init(&r);
-    ck_assert(replay_accept(&r, 1, 1000));
-    ck_assert(!replay_accept(&r, 1, 1000));
-    ck_assert(replay_accept(&r, 2, 1000)); /* another node */
-    ck_assert(replay_accept(&r, 1, 1002));
-    ck_assert(replay_accept(&r, 1, 1001)); /* late */
-    ck_assert(!replay_accept(&r, 1, 1001));
-    ck_assert(replay_accept(&r, 1, 1000 + REPLAY_WINDOW));
-    ck_assert(!replay_accept(&r, 1, 1000)); /* too old to tell */
-    ck_assert(!replay_accept(&r, 1, 1001)); /* still known */
-    ck_assert(replay_accept(&r, 1, 1003));
-    ck_assert(replay_accept(&r, 1, UINT64_C(1) << 60)); /* a new process */
-    ck_assert(!replay_accept(&r, 1, UINT64_C(1) << 60));
-    ck_assert(replay_accept(&r, 1, (UINT64_C(1) << 60) - 1));
-    ck_assert(!replay_accept(&r, 1, 1004));
-    replay_fini(&r);
-}
-END_TEST
-
-START_TEST(the_table_of_relaying_nodes_is_bounded)
-{
-    static struct replay r;
-    replay_init(&r);
-    for (uint64_t node = 1; node <= REPLAY_NODES; node++)
-        ck_assert(replay_accept(&r, node, 1));
-    ck_assert(!replay_accept(&r, REPLAY_NODES + 1, 1));
-    ck_assert(replay_accept(&r, 1, 2));
-    replay_fini(&r);
 }
 END_TEST
 
@@ -258,8 +215,6 @@ suite_parts(void)
     tcase_add_test(t, who_has_logged_in_does_not_go);
     tcase_add_test(t, an_address_with_too_many_pays_itself);
     tcase_add_test(t, one_that_has_to_go_before_it_arrives_is_told_when_it_does);
-    tcase_add_test(t, a_counter_is_accepted_once);
-    tcase_add_test(t, the_table_of_relaying_nodes_is_bounded);
     tcase_add_test(t, the_directory_knows_limits_and_the_longest_login_time);
     tcase_add_test(t, addresses_are_split_into_host_and_port);
     suite_add_tcase(s, t);

@@ -172,7 +172,7 @@ START_TEST(the_status_is_one_object)
 }
 END_TEST
 
-START_TEST(ready_is_who_can_serve_or_relay)
+START_TEST(a_node_is_ready_if_it_can_serve_clients)
 {
     struct metrics *m = make();
     ck_assert_ptr_null(metrics_not_ready(m));
@@ -231,7 +231,7 @@ metrics_suite(void)
     tcase_add_test(c, a_leader_tells_of_its_queues);
     tcase_add_test(c, a_follower_tells_of_what_it_did_itself);
     tcase_add_test(c, the_status_is_one_object);
-    tcase_add_test(c, ready_is_who_can_serve_or_relay);
+    tcase_add_test(c, a_node_is_ready_if_it_can_serve_clients);
     tcase_add_test(c, days_are_rounded_down);
     tcase_add_test(c, this_process_is_seen_by_the_kernel);
     suite_add_tcase(s, c);

@@ -53,7 +53,6 @@ START_TEST(a_good_config_is_read_with_its_defaults)
     ck_assert_str_eq(c->initial_cluster.members[2].address, "c:3");
     ck_assert_uint_eq(c->client_listen.count, 2);
     ck_assert_str_eq(c->client_listen.addresses[1], "[::1]:443");
-    ck_assert_str_eq(c->client_advertise, "127.0.0.1:443");
     ck_assert_str_eq(c->control_socket, "/var/lib/holdfast/control.sock");
     ck_assert_uint_eq(c->election_ms, 1000);
     ck_assert_int_eq(c->log_level, LOG_INFO);
@@ -179,8 +178,6 @@ static const struct {
     {"pull-listen = localhost:1", "pull-listen: localhost:1: without TLS"},
     {"allow-plain = 1", ":13: allow-plain: bad value '1': yes or no is wanted"},
     {"pull-cors-origin = https://a b", "pull-cors-origin: bad value 'https://a b'"},
-    {"client-advertise = nope",
-     ":13: client-advertise: bad value 'nope': HOST:PORT is wanted"},
     {"default-queue = My queue", ":13: default-queue: bad value 'My queue'"},
     {"default-queue = a.b", ":13: default-queue: bad value 'a.b'"},
     {"log-level = loud", ":13: log-level: bad value 'loud'"},

@@ -11,7 +11,6 @@ main(void)
     srunner_add_suite(runner, suite_http_host());
     srunner_add_suite(runner, suite_output());
     srunner_add_suite(runner, suite_prometheus());
-    srunner_add_suite(runner, suite_proxy());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);
     srunner_free(runner);

@@ -9,6 +9,5 @@ Suite *suite_http(void);
 Suite *suite_http_host(void);
 Suite *suite_output(void);
 Suite *suite_prometheus(void);
-Suite *suite_proxy(void);
 
 #endif
