@@ -88,6 +88,7 @@ close_open(struct broker *b)
     assert(s->bytes.size > 0);
     struct flight *flight = batch_flight(s, s->open);
     receipts_write(b);
+    assert(s->bytes.size <= LIMIT_ENTRY_BYTES); /* See "Entry size" in batch.h. */
     flight->entry = blob_copy(slice_of(s->bytes.data, s->bytes.size));
     s->closed_bytes += s->bytes.size;
     bytes_clear(&s->bytes);
@@ -169,7 +170,6 @@ batch_add(struct broker *b, struct part *part, const struct record *record)
     assert(bytes->size >= RECORD_HEADER_BYTES); /* begun */
     size_t before = bytes->size;
     entry_add(bytes, record);
-    assert(bytes->size <= LIMIT_ENTRY_BYTES);
     if (s->deciding.parcel != NULL && record->type != RECORD_NOOP)
         s->deciding.is_tied = true;
     if (part != NULL)

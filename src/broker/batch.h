@@ -12,6 +12,21 @@
  * ack was added in the last BATCH_HOLD_MS, a batch of such acks alone stays open for as
  * long at most.
  *
+ * Entry size. A batch cannot close inside an atomic group: the records of a request up to its
+ * logged reply, or the records between batch_pin() and batch_unpin(). It closes between groups
+ * once it has LIMIT_ENTRY_CLOSE_BYTES. An entry therefore consists of three bounded portions:
+ *
+ *   earlier groups           less than LIMIT_ENTRY_CLOSE_BYTES
+ *   the last group           at most BATCH_GROUP_MAX_BYTES
+ *   its logged replies       at most BATCH_REPLIES_MAX_BYTES
+ *
+ * Each source of records in a group keeps the second bound in one of three ways:
+ *  1. If the client determines the size, admission computes an upper bound and rejects the
+ *     request before anything changes (publish_fits_entry()). Such a group contains nothing else.
+ *  2. If the work can wait, it stops at batch_is_overdue() and continues in a later batch.
+ *  3. Otherwise a constant limits the number of records, and BATCH_ASSERT_BOUNDED() checks
+ *     that constant at compile time.
+ *
  * The journal's marks are keyed by batch number (log indexes are not known yet), with
  * the top bit set so that no log index can be taken for one. Invariant:
  * first <= to_submit <= to_take <= open; exactly the batches below first are committed.
@@ -24,6 +39,20 @@
 #include "queue/state.h"
 
 #define BATCH_HOLD_MS 2
+
+#define BATCH_REPLIES_MAX_BYTES (256u << 10)
+#define BATCH_GROUP_MAX_BYTES                                                          \
+    (LIMIT_ENTRY_BYTES - LIMIT_ENTRY_CLOSE_BYTES - BATCH_REPLIES_MAX_BYTES)
+/* The maximum size of a record without its texts, keys and bodies. It applies to the records
+ * about messages, sessions, subscriptions, archives and events. */
+#define BATCH_RECORD_FIXED_BYTES 80
+
+/* Checks a loop that adds up to count records, each with text_bytes of variable data, to one
+ * atomic group. No group combines more than four such loops. */
+#define BATCH_ASSERT_BOUNDED(count, text_bytes)                                        \
+    _Static_assert((count) * (BATCH_RECORD_FIXED_BYTES + (text_bytes)) <=              \
+                       BATCH_GROUP_MAX_BYTES / 4,                                      \
+                   "these records could exceed the size limit of a log entry")
 
 struct broker;
 struct part;

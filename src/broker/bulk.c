@@ -147,6 +147,9 @@ decide_sweep(struct broker *b,
         batch_add(b, part, &record);
 }
 
+/* At most every second message starts a new record. */
+BATCH_ASSERT_BOUNDED(LIMIT_SWEEP_MESSAGES / 2, LIMIT_KEY_BYTES);
+
 static void
 decide_stretches(struct broker *b,
                  struct part *part,

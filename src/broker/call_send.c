@@ -6,9 +6,6 @@
 #include "broker/publish.h"
 #include "queue/dedup.h"
 
-/* The messages of a call share one entry with its receipt, after what is in there already. */
-#define SEND_MOST_BYTES (LIMIT_ENTRY_BYTES - 4 * LIMIT_ENTRY_CLOSE_BYTES)
-
 /* What the call left to the queue. */
 static void
 complete(const struct queue *q, struct call_send *send)
@@ -73,13 +70,15 @@ call_send(struct broker *b, struct part *part, struct call *call)
     for (unsigned i = 0; i < call->entries; i++) {
         unsigned code = check(q, &call->send[i]);
         size_bytes += code == 0 ? call->send[i].publish.body->size : 0;
-        if (code == 0 && size_bytes > SEND_MOST_BYTES)
-            code = FAILURE_BODY_SIZE;
         call->results[i].code = (uint16_t)code;
         if (code != 0 && is_whole) {
             call_refuse(b, call, code);
             return;
         }
+    }
+    if (!publish_fits_entry(q, call->entries, size_bytes)) {
+        call_refuse(b, call, FAILURE_REQUEST_SIZE);
+        return;
     }
     for (unsigned i = 0; i < call->entries; i++) {
         if (call->results[i].code != 0)

@@ -159,6 +159,9 @@ expiry_remove(struct broker *b, struct part *part, struct message *m)
     dispatch_soon(b, part); /* its key or its holder may go on */
 }
 
+/* A receive request can remove this many expired messages before its reply. */
+BATCH_ASSERT_BOUNDED(TURN_EXPIRED, 0);
+
 struct message *
 expiry_next_ready(struct broker *b, struct part *part, const struct message *last)
 {

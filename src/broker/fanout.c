@@ -40,6 +40,14 @@ fanout_check(const struct broker *b,
     return 0;
 }
 
+/* A subscription falls behind at most once per request, with one SUBSCRIPTION_SET record. */
+uint64_t
+fanout_max_bytes(const struct queue *topic)
+{
+    return (uint64_t)topic->topic->subscription_count *
+           (BATCH_RECORD_FIXED_BYTES + LIMIT_KINDS_BYTES + LIMIT_PATH_BYTES);
+}
+
 /* Gives an order that none of those who get the message has used. */
 static uint64_t
 leave_full_ones_behind(struct broker *b,
@@ -174,6 +182,9 @@ find_oldest(const struct state *s)
     }
     return oldest;
 }
+
+/* Each trimmed segment causes one TOPIC_TRIM record and at most one event. */
+BATCH_ASSERT_BOUNDED(2 * TURN_SHED, 1024);
 
 uint64_t
 broker_shed_archives(struct broker *b, uint64_t size_bytes)

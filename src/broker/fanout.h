@@ -6,7 +6,11 @@
 
 struct broker;
 struct part;
+struct queue;
 
+/* Returns the maximum size in bytes of the subscription records that one request to this topic
+ * can cause, however many messages it has. */
+uint64_t fanout_max_bytes(const struct queue *topic);
 /* What publish_check() asks of a topic instead of room: 0 or a failure. */
 unsigned fanout_check(const struct broker *b,
                       const struct part *part,

@@ -16,11 +16,15 @@
 
 #include <assert.h>
 
-#define ID_MARGIN_MS    200
-#define CLOCK_AFTER_MS  (LIMIT_ID_AHEAD_MS / 2)
-/* An entry takes it after others; only a setting beyond its range lets more come here.
- */
-#define BODY_MOST_BYTES (LIMIT_ENTRY_BYTES - LIMIT_ENTRY_CLOSE_BYTES - 4096)
+#define ID_MARGIN_MS   200
+#define CLOCK_AFTER_MS (LIMIT_ID_AHEAD_MS / 2)
+/* The maximum that one message adds to an entry besides its body, key and attributes: the other
+ * fields of its PUBLISH record, and the TOPIC_TRIM record that may follow it. */
+#define MESSAGE_OVERHEAD_BYTES                                                         \
+    (3 * BATCH_RECORD_FIXED_BYTES + DEDUP_BYTES + ENVELOPE_BYTES)
+
+_Static_assert(BATCH_GROUP_MAX_BYTES == 15u << 19,
+               "the text of FAILURE_REQUEST_SIZE and the manual pages say 7.5 MiB");
 
 /* Protocols refuse with a code of their own what clients get wrong; but the state, which
  * asserts the same, is not to rest on that. */
@@ -44,6 +48,15 @@ find_first(const struct broker *b,
                : dedup_find(q, publish_dedup(publish), b->clock.time_ms);
 }
 
+bool
+publish_fits_entry(const struct queue *q, unsigned count, uint64_t total_bytes)
+{
+    total_bytes += (uint64_t)count * MESSAGE_OVERHEAD_BYTES;
+    if (q->topic != NULL)
+        total_bytes += fanout_max_bytes(q);
+    return total_bytes <= BATCH_GROUP_MAX_BYTES;
+}
+
 unsigned
 publish_check(const struct broker *b,
               const struct part *part,
@@ -56,13 +69,13 @@ publish_check(const struct broker *b,
         return b->is_memory_short ? FAILURE_NO_MEMORY : 0;
     if (find_first(b, q, publish) != NULL)
         return 0; /* it needs no room */
+    if (!publish_fits_entry(q, 1, publish->body->size))
+        return FAILURE_REQUEST_SIZE;
     if (q->counts.messages >= q->settings[SETTING_MAX_MESSAGES])
         return FAILURE_QUEUE_FULL;
     uint64_t cost = (uint64_t)publish->body->size + MESSAGE_COST_BYTES;
     if (q->counts.memory_bytes + part->taken_bytes + cost >
         q->settings[SETTING_MAX_MESSAGES_MEMORY])
-        return FAILURE_QUEUE_MEMORY;
-    if (publish->body->size > BODY_MOST_BYTES)
         return FAILURE_QUEUE_MEMORY;
     if (message_fields_level(&publish->fields) > b->state->level ||
         (publish->dedup_size > 0 && b->state->level < HF_LEVEL_PULL))

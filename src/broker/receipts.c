@@ -12,6 +12,11 @@
 #define KEPT_SPARE_BYTES                                                               \
     256 /* a client's buffer that is larger is freed when it is empty */
 
+/* A client's deferred replies are logged as soon as they reach this size, because a later
+ * request would add all of them to its own entry. One group logs those of at most two clients:
+ * the one that sent the request, and the consumer of a presettled delivery. */
+#define DEFERRED_MAX_BYTES (BATCH_REPLIES_MAX_BYTES / 8 * 3)
+
 /* --- Origins --- */
 
 static struct origin *
@@ -171,6 +176,16 @@ add_receipts(struct broker *b,
     b->batches.receipt_bytes += o->receipts.size - before;
 }
 
+static void
+defer_reply(struct broker *b, struct origin *o, struct client *c, struct parcel *reply)
+{
+    put_receipt(&c->kept, reply);
+    if (c->kept.size - c->kept_from < DEFERRED_MAX_BYTES)
+        return;
+    batch_begin(b, false);
+    add_receipts(b, o, c, NULL);
+}
+
 void
 receipts_note(struct broker *b, struct client *c, struct parcel *answer)
 {
@@ -187,7 +202,7 @@ receipts_note(struct broker *b, struct client *c, struct parcel *answer)
     if (has_records)
         add_receipts(b, o, c, answer);
     else if (c != NULL && !is_long(r))
-        put_receipt(&c->kept, answer);
+        defer_reply(b, o, c, answer);
 }
 
 void

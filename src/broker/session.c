@@ -192,6 +192,9 @@ holds_volatile(const struct session *x)
     return false;
 }
 
+/* The end of a session causes at most one RETURN record for each unacked message. */
+BATCH_ASSERT_BOUNDED(LIMIT_CAPACITY, 0);
+
 /* What was sent to nobody goes back first: a link's to where it was, else with the orders
  * that it would get in its place among the others. */
 static void

@@ -154,6 +154,9 @@ enum failure_kind {
       "Some messages stayed: they are no dead letters, or their queue is gone.")       \
     X(FAILURE_TARGET_FULL, 614, CONFLICT,                                              \
       "The queue that messages should go to was full for five minutes.")              \
+    X(FAILURE_REQUEST_SIZE, 615, REQUEST,                                              \
+      "Cannot send: the request needs more than 7.5 MiB in the log. Send fewer or "    \
+      "smaller messages per request.")                                                 \
     /* Links */                                                                        \
     X(FAILURE_TASKS, 620, FULL, "The queue has as many clients as max-tasks allows.")  \
     X(FAILURE_NAME, 621, REQUEST,                                                      \

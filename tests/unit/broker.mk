@@ -14,6 +14,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_call.c \
 	tests/unit/broker/test_clock.c \
 	tests/unit/broker/test_damaged.c \
+	tests/unit/broker/test_entry_size.c \
 	tests/unit/broker/test_ids.c \
 	tests/unit/broker/test_keys.c \
 	tests/unit/broker/test_lease.c \

@@ -68,6 +68,7 @@ smq_fault_of(uint16_t failure)
     case FAILURE_DLQ_RIGHT:
         fault.code = SMQ_DENIED;
         break;
+    case FAILURE_REQUEST_SIZE:
     case FAILURE_LABELS:
     case FAILURE_IS_TOPIC:
     case FAILURE_IN_USE:

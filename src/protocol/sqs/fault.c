@@ -119,6 +119,8 @@ fault_of_code(uint16_t code)
     case FAILURE_BODY_SIZE:
         return sqs_refuse(FAULT_PARAMETER,
                           "The message is longer than the queue's MaximumMessageSize.");
+    case FAILURE_REQUEST_SIZE:
+        return sqs_refuse(FAULT_PARAMETER, failure_text(code));
     case FAILURE_NO_RUN:
         return sqs_refuse(FAULT_NO_RESOURCE, NULL);
     case FAILURE_RUNS:

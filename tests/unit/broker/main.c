@@ -13,6 +13,7 @@ main(void)
     srunner_add_suite(runner, suite_call());
     srunner_add_suite(runner, suite_clock());
     srunner_add_suite(runner, suite_batch());
+    srunner_add_suite(runner, suite_entry_size());
     srunner_add_suite(runner, suite_ids());
     srunner_add_suite(runner, suite_login());
     srunner_add_suite(runner, suite_bounds());

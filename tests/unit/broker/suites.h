@@ -12,6 +12,7 @@ Suite *suite_bulk(void);
 Suite *suite_call(void);
 Suite *suite_clock(void);
 Suite *suite_damaged(void);
+Suite *suite_entry_size(void);
 Suite *suite_ids(void);
 Suite *suite_keys(void);
 Suite *suite_link(void);

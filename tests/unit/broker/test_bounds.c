@@ -208,7 +208,7 @@ START_TEST(start_values_beyond_the_range_break_nothing)
     memset(r->publish.body->data, 'x', LIMIT_ENTRY_BYTES);
     r->publish.fields.durability = 1;
     world_send(&w, r);
-    ck_assert_uint_eq(r->reply.code, FAILURE_QUEUE_MEMORY);
+    ck_assert_uint_eq(r->reply.code, FAILURE_REQUEST_SIZE);
     world_tick(&w, 400000);
     world_commit(&w);
     world_drain(&w);

@@ -62,6 +62,11 @@ START_TEST(a_batch_is_answered_in_its_order)
     rig_answer(&r, call);
     ck_assert_uint_eq(rig_status(&r), 400);
     ck_assert_ptr_nonnull(strstr(rig_body(&r), "<Code>InvalidArgument</Code>"));
+    call = rig_ask(&r, SEND, "", two);
+    call->code = FAILURE_REQUEST_SIZE;
+    rig_answer(&r, call);
+    ck_assert_uint_eq(rig_status(&r), 400);
+    ck_assert_ptr_nonnull(strstr(rig_body(&r), failure_text(FAILURE_REQUEST_SIZE)));
     rig_fini(&r);
 }
 END_TEST
