@@ -40,9 +40,12 @@ extend(struct broker *b, struct message *m, struct call *call, unsigned i)
     uint32_t secs = call->handle_secs[i];
     bool is_renewed = secs > 0 && (call->flags & CALL_RENEWS) != 0;
     call->results[i].until_ms = b->clock.time_ms + (uint64_t)1000 * secs;
-    call->results[i].lease = m->given.lease + is_renewed;
-    if (secs > 0)
-        return lease_extend(b, m, secs, is_renewed);
+    call->results[i].lease = m->given.lease;
+    if (secs > 0) {
+        uint64_t batch = lease_extend(b, m, secs, is_renewed);
+        call->results[i].lease = m->given.lease;
+        return batch;
+    }
     return m->place == PLACE_LEASED ? return_released(b, m, b->clock.time_ms)
                                     : batch_read_tag(b);
 }

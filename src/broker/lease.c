@@ -149,12 +149,19 @@ set_lease(struct broker *b,
     return batch_open_number(b);
 }
 
+/* Returns the number of the message's next lease. Numbers wrap around and skip 0, which means
+ * that a message was never leased. */
+static uint32_t
+next_lease(const struct message *m)
+{
+    return m->given.lease == UINT32_MAX ? 1 : m->given.lease + 1;
+}
+
 uint64_t
 lease_begin(struct broker *b, struct message *m, uint64_t secs)
 {
     struct queue_totals *totals = &m->queue->totals;
-    struct record_lease lease = {m->id, m->given.lease + 1,
-                                 b->clock.time_ms + 1000 * secs};
+    struct record_lease lease = {m->id, next_lease(m), b->clock.time_ms + 1000 * secs};
     totals->delivered++;
     totals->redelivered += m->deliveries > 0;
     return set_lease(b, m, RECORD_LEASE, &lease);
@@ -163,7 +170,7 @@ lease_begin(struct broker *b, struct message *m, uint64_t secs)
 uint64_t
 lease_extend(struct broker *b, struct message *m, uint64_t secs, bool is_renewed)
 {
-    struct record_lease lease = {m->id, m->given.lease + is_renewed,
+    struct record_lease lease = {m->id, is_renewed ? next_lease(m) : m->given.lease,
                                  b->clock.time_ms + 1000 * secs};
     return set_lease(b, m, RECORD_EXTEND, &lease);
 }

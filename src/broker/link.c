@@ -35,6 +35,8 @@ create(struct broker *b, struct slice name)
     enum status status = broker_create_queue(b, &spec, &batch);
     if (status == ST_OK)
         return 0;
+    if (status == ST_RANGE)
+        return FAILURE_QUEUES;
     return status == ST_FULL ? FAILURE_NO_ROOM : FAILURE_NAME;
 }
 

@@ -92,6 +92,12 @@ broker_raise_level(struct broker *b, uint32_t level, uint64_t *ret_batch)
     return ST_OK;
 }
 
+bool
+operate_has_queue_ids(const struct broker *b, uint32_t count)
+{
+    return b->state->next_queue <= UINT32_MAX - count;
+}
+
 enum status
 operate_check_queue(const struct broker *b, const struct queue_spec *spec)
 {
@@ -103,7 +109,7 @@ operate_check_queue(const struct broker *b, const struct queue_spec *spec)
         return status;
     if (state_queue_by_name(s, spec->name) != NULL)
         return ST_EXISTS;
-    if (s->queue_count >= LEVEL_QUEUES(s->level))
+    if (s->queue_count >= LEVEL_QUEUES(s->level) || !operate_has_queue_ids(b, 1))
         return ST_RANGE;
     if (settings_level(spec->settings) > s->level)
         return ST_VERSION;

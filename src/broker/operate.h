@@ -62,6 +62,8 @@ enum status broker_ask(struct broker *b, struct slice name, struct request *r) M
 /* Applies and adds a record about queues, logins, settings or access keys; returns its
  * batch. For src/broker. */
 uint64_t operate_decide(struct broker *b, const struct record *record);
+/* Returns true if count more queue ids can be assigned. An id is never reused. */
+bool operate_has_queue_ids(const struct broker *b, uint32_t count);
 /* The two halves of broker_create_queue(). For src/broker. */
 enum status operate_check_queue(const struct broker *b,
                                 const struct queue_spec *spec) MUST_USE;

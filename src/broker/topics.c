@@ -20,7 +20,8 @@ check(const struct broker *b, const struct queue_spec *spec, uint32_t count)
     assert(b->is_leading);
     if (b->state->level < HF_LEVEL_TOPICS)
         return FAILURE_LEVEL;
-    if (b->state->queue_count + count > LIMIT_QUEUES)
+    if (b->state->queue_count + count > LIMIT_QUEUES ||
+        !operate_has_queue_ids(b, count))
         return FAILURE_QUEUES;
     enum status status = operate_check_queue(b, spec);
     if (status == ST_OK || status == ST_FULL)

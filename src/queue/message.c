@@ -112,7 +112,8 @@ message_lease(struct state *s,
               const struct record_lease *lease,
               uint64_t now_ms)
 {
-    assert(lease->lease > m->given.lease && "numbers of leases only grow");
+    assert((lease->lease > m->given.lease || m->given.lease == UINT32_MAX) &&
+           "lease numbers grow until they wrap around");
     struct message_spot spot = message_spot(m);
     count_delivery(s, m, now_ms, &spot);
     spot.place = PLACE_LEASED;
@@ -126,7 +127,8 @@ void
 message_extend(struct state *s, struct message *m, const struct record_lease *lease)
 {
     assert(m->place == PLACE_LEASED || m->place == PLACE_WAITING);
-    assert(m->given.lease > 0 && lease->lease >= m->given.lease &&
+    assert(m->given.lease > 0 &&
+           (lease->lease >= m->given.lease || m->given.lease == UINT32_MAX) &&
            "it had another lease");
     struct message_spot spot = message_spot(m);
     spot.place = PLACE_LEASED;

@@ -54,6 +54,31 @@ START_TEST(a_lease_ends_and_its_handle_never_acts_on_the_next_holder)
 }
 END_TEST
 
+/* Receives a message whose last lease number is number, on both nodes. */
+static struct call_handle
+receive_after_lease(uint32_t number)
+{
+    struct uuid id = send_text(&w, "one", 0);
+    queue_message(world_queue(&w), &id)->given.lease = number;
+    queue_message(state_queue(w.other, world_queue(&w)->number), &id)->given.lease =
+        number;
+    return receive(&w);
+}
+
+START_TEST(lease_numbers_wrap_around_to_one)
+{
+    struct call_handle handle = receive_after_lease(UINT32_MAX);
+    ck_assert_uint_eq(handle.lease, 1);
+    ck_assert_uint_eq(delete_message(&w, &handle), 0);
+
+    handle = receive_after_lease(UINT32_MAX - 1);
+    ck_assert_uint_eq(settle_by(&w, CALL_EXTEND, &handle, 20, CALL_RENEWS), 0);
+    ck_assert_uint_eq(delete_message(&w, &handle), FAILURE_NO_LEASE);
+    handle.lease = 1;
+    ck_assert_uint_eq(delete_message(&w, &handle), 0);
+}
+END_TEST
+
 START_TEST(a_handle_that_is_over_counts_while_nobody_else_got_the_message)
 {
     send_text(&w, "one", 0);
@@ -442,6 +467,7 @@ suite_lease(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, a_message_is_received_by_one_and_deleted_by_its_handle);
     tcase_add_test(tc, a_lease_ends_and_its_handle_never_acts_on_the_next_holder);
+    tcase_add_test(tc, lease_numbers_wrap_around_to_one);
     tcase_add_test(tc, a_handle_that_is_over_counts_while_nobody_else_got_the_message);
     tcase_add_test(tc, a_lease_is_extended_renewed_and_given_back);
     tcase_add_test(tc,

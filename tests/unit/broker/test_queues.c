@@ -78,6 +78,14 @@ START_TEST(a_queue_is_made_once_and_compared_with_what_is_given)
 }
 END_TEST
 
+START_TEST(creation_is_rejected_when_the_queue_ids_are_exhausted)
+{
+    w.state->next_queue = w.other->next_queue = UINT32_MAX - 1;
+    ck_assert_uint_eq(code_of(about(CALL_QUEUE_CREATE, "last")), 0);
+    ck_assert_uint_eq(code_of(about(CALL_QUEUE_CREATE, "extra")), FAILURE_QUEUES);
+}
+END_TEST
+
 START_TEST(what_is_set_is_shown)
 {
     ck_assert_uint_eq(create("dead", SETTING_WAIT_SECS, 3), 0);
@@ -208,6 +216,7 @@ suite_queues(void)
     TCase *tc = tcase_create("queues");
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, a_queue_is_made_once_and_compared_with_what_is_given);
+    tcase_add_test(tc, creation_is_rejected_when_the_queue_ids_are_exhausted);
     tcase_add_test(tc, what_is_set_is_shown);
     tcase_add_test(tc, what_is_not_there_or_does_not_fit_is_refused);
     tcase_add_test(tc, queues_are_listed_by_name_in_pages_to_those_who_may_see_them);
