@@ -192,12 +192,18 @@ cluster_set_members(struct cluster *c, const struct rlog_members *members)
     if (c->is_closing)
         return;
     c->members = *members;
+    /* Provisional peers keep only the slots that the members do not need. */
+    uint32_t spare_slots = LIMIT_PEERS - members->count +
+                           (rlog_members_find(members, c->own.node) != NULL);
     for (uint32_t i = c->peer_count; i-- > 0;) {
         struct peer *p = c->peers[i];
         uint64_t id = peer_id(p);
-        if (rlog_members_find(members, id) != NULL ||
-            peer_info(p)->members_index > c->own.members_index)
+        if (rlog_members_find(members, id) != NULL)
             continue;
+        if (peer_info(p)->members_index > c->own.members_index && spare_slots > 0) {
+            spare_slots--;
+            continue;
+        }
         log_event(LOG_INFO, "peer.removed", "peer=%" PRIu64, id);
         c->peers[i] = c->peers[--c->peer_count];
         peer_close(p);

@@ -249,6 +249,31 @@ START_TEST(a_node_that_knows_later_members_is_a_guest_until_we_know_them_too)
 }
 END_TEST
 
+START_TEST(a_provisional_peer_is_dropped_when_the_members_need_its_slot)
+{
+    struct cluster_options one = rig_options(&rig, 1);
+    struct cluster_options two = rig_options(&rig, 2);
+    struct cluster_peer_info info;
+    two.cluster_address = two.members.members[1].address;
+    one.members.count = 1;
+    ck_assert_int_eq(rig_start_with(&rig, &one), ST_OK);
+    ck_assert_int_eq(rig_start_with(&rig, &two), ST_OK);
+    cluster_set_members_index(rig.nodes[2].cluster, 9);
+    ck_assert(rig_connect(&rig, 1, 2));
+
+    /* Node 1 applies an older configuration that is full and contains neither node. */
+    struct rlog_members full = {.count = RLOG_MEMBERS_MAX};
+    for (uint32_t i = 0; i < full.count; i++) {
+        full.members[i] = one.members.members[2];
+        full.members[i].id = 10 + i;
+    }
+    cluster_set_members(rig.nodes[1].cluster, &full);
+    ck_assert_int_eq(cluster_peer(rig.nodes[1].cluster, 2, &info), ST_NOTFOUND);
+    for (uint32_t i = 0; i < full.count; i++)
+        ck_assert_int_eq(cluster_peer(rig.nodes[1].cluster, 10 + i, &info), ST_OK);
+}
+END_TEST
+
 START_TEST(a_twin_of_ourselves_is_refused_by_name)
 {
     struct raw raw;
@@ -436,6 +461,7 @@ trust_suite(void)
     tcase_add_test(tcase, nodes_of_one_backup_and_one_that_joined_later_are_let_in);
     tcase_add_test(tcase,
                    a_node_that_knows_later_members_is_a_guest_until_we_know_them_too);
+    tcase_add_test(tcase, a_provisional_peer_is_dropped_when_the_members_need_its_slot);
     tcase_add_test(tcase, a_twin_of_ourselves_is_refused_by_name);
     tcase_add_test(tcase, a_client_without_a_certificate_is_refused);
     tcase_add_test(tcase, a_certificate_for_servers_only_cannot_dial);
