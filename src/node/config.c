@@ -86,7 +86,8 @@ static const struct key KEYS[] = {
     TEXT_KEY("boot-id-file", boot_id_file, false),
     TEXT_KEY("instance-type", instance_type, false),
     TEXT_KEY("region", region, false),
-    NUMBER_KEY("network-threads", network_threads, 0, 64, false),
+    NUMBER_KEY(
+        "network-threads", network_threads, 0, CONFIG_NETWORK_THREADS_MAX, false),
     NUMBER_KEY("election-ms", election_ms, 100, 60000, false),
     NUMBER_KEY("heartbeat-ms", heartbeat_ms, 10, 10000, false),
     NUMBER_KEY("recovery-grace-secs", recovery_grace_secs, 1, 86400, false),
@@ -297,9 +298,12 @@ set_setting(struct reading *r, const char *name, const char *value)
         setting_describe(id, range);
         if (setting_parse(id, slice_from_text(value), &number) != ST_OK)
             return fail(r, "%s: the value is %s", name, range);
-    } else if (!config_parse_number(value, &number) || number == 0) {
-        return fail(r, "%s: bad value '%s': a whole number above 0 is wanted", name,
-                    value);
+    } else {
+        const struct key key = {
+            .name = name, .type = KEY_NUMBER, .least = 1, .most = setting_hard_max(id)};
+        if (!config_parse_number(value, &number) || number < key.least ||
+            number > key.most)
+            return refuse_value(r, &key, value);
     }
     r->config->settings[id] = number;
     r->config->has_setting[id] = true;

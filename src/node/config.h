@@ -9,9 +9,10 @@
 #include "queue/settings.h"
 #include "raft/rlog.h"
 
-#define CONFIG_LISTEN_MAX   8
-#define NODE_ID_MAX         1000000
-#define CONFIG_BOOT_ID_FILE "/proc/sys/kernel/random/boot_id"
+#define CONFIG_LISTEN_MAX          8
+#define CONFIG_NETWORK_THREADS_MAX 64
+#define NODE_ID_MAX                1000000
+#define CONFIG_BOOT_ID_FILE        "/proc/sys/kernel/random/boot_id"
 
 struct config_listen {
     char *addresses[CONFIG_LISTEN_MAX];

@@ -40,5 +40,7 @@ node_network_threads(const struct node *n)
     if (n->config->network_threads != 0)
         return (uint32_t)n->config->network_threads;
     long cores = sysconf(_SC_NPROCESSORS_ONLN);
+    if (cores > 2 * CONFIG_NETWORK_THREADS_MAX)
+        return CONFIG_NETWORK_THREADS_MAX;
     return cores > 2 ? (uint32_t)cores / 2 : 1;
 }

@@ -90,6 +90,19 @@ setting_info(enum setting_id id)
     return &table[id];
 }
 
+/* Values below 2^32 cannot overflow when they are converted to milliseconds. A WebSocket message
+ * can grow sixfold by escaping, and must still fit in a gateway frame. */
+uint64_t
+setting_hard_max(enum setting_id id)
+{
+    uint64_t max = setting_info(id)->most;
+    if (id == SETTING_MAX_WS_MSG_LEN)
+        return LIMIT_ENTRY_BYTES;
+    if (id == SETTING_LOG_LEVEL || id >= SETTING_MANUAL_COUNT)
+        return max;
+    return max > UINT32_MAX ? max : UINT32_MAX;
+}
+
 enum setting_id
 setting_find(struct slice name)
 {

@@ -96,6 +96,9 @@ setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value) MUST_U
 /* What a value is that setting_parse() refuses: "none of dead and discard". */
 #define SETTING_RANGE_BYTES 96
 void setting_describe(enum setting_id id, char ret_text[SETTING_RANGE_BYTES]);
+/* Returns the largest value that a queue can have for the setting. A configuration file may
+ * exceed the usual range of a base protocol setting up to this value. */
+uint64_t setting_hard_max(enum setting_id id);
 /* SETTING_COUNT when there is none of that name. */
 enum setting_id setting_find(struct slice name);
 /* Fills values[SETTING_COUNT] for a new queue on a machine with memory_bytes. Integer

@@ -142,5 +142,10 @@ uint64_t state_digest(const struct state *s);
  * words and with the numbers. */
 #define STATE_FAULT_BYTES 320
 bool state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES]) MUST_USE;
+/* Checks that a leader can continue from a state that came from outside the cluster: settings
+ * are within their hard limits, times and counters are far from overflow, and no statistics row
+ * is in the future. Returns false and describes the first violation in ret_fault. */
+bool state_check_ranges(const struct state *s,
+                        char ret_fault[STATE_FAULT_BYTES]) MUST_USE;
 
 #endif

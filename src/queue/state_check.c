@@ -3,8 +3,10 @@
 #include "queue/state.h"
 
 #include "queue/dedup.h"
+#include "queue/history.h"
 #include "queue/keys.h"
 #include "queue/leased.h"
+#include "queue/topic.h"
 #include "queue/waiting.h"
 
 #include <inttypes.h>
@@ -304,4 +306,53 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
            check_count(&walk, "names of queues", s->by_name.count, count) &&
            check_count(&walk, "queues in the order of names", s->names.count, count) &&
            check_count(&walk, "numbers of queues", s->by_number.count, count);
+}
+
+/* No cluster reaches half of a limit, and the other half lasts for thousands of years. */
+static bool
+check_headroom(const struct walk *walk,
+               const char *name,
+               uint64_t value,
+               uint64_t limit)
+{
+    return value < limit / 2 ||
+           fails(walk, "%s is %" PRIu64 ", but must be below %" PRIu64, name, value,
+                 limit / 2);
+}
+
+static bool
+check_queue_ranges(const struct state *s, const struct queue *q, char *fault)
+{
+    const struct walk walk = {.fault = fault, .queue = q};
+    const struct topic *t = q->topic;
+    for (enum setting_id id = 0; id < SETTING_COUNT; id++)
+        if (q->settings[id] > setting_hard_max(id))
+            return fails(&walk, "%s is %" PRIu64 ", but the maximum is %" PRIu64,
+                         setting_info(id)->name, q->settings[id], setting_hard_max(id));
+    if (history_last_secs(q->stats) > s->stamp_ms / 1000 ||
+        history_last_secs(q->usage) > s->stamp_ms / 1000)
+        return fails(&walk, "a statistics or usage row is later than the cluster time");
+    if (t != NULL && !(check_headroom(&walk, "the last publish time", t->last_ms,
+                                      RECORD_TIME_LIMIT) &&
+                       check_headroom(&walk, "the next sequence number",
+                                      t->end.sequence, RECORD_NUMBER_LIMIT) &&
+                       check_headroom(&walk, "the archive position", t->end.position,
+                                      RECORD_NUMBER_LIMIT)))
+        return false;
+    return check_headroom(&walk, "the next message order", q->next_order,
+                          RECORD_NUMBER_LIMIT) &&
+           check_headroom(&walk, "the next session id", q->next_session,
+                          RECORD_NUMBER_LIMIT);
+}
+
+bool
+state_check_ranges(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
+{
+    const struct walk walk = {.fault = ret_fault};
+    ret_fault[0] = '\0';
+    LIST_FOREACH (node, &s->queues)
+        if (!check_queue_ranges(s, CONTAINER_OF(node, struct queue, in_state),
+                                ret_fault))
+            return false;
+    return check_headroom(&walk, "the cluster time", s->stamp_ms, RECORD_TIME_LIMIT);
 }

@@ -85,7 +85,8 @@ static int
 check_state(const struct backup_options *o, const struct loaded *l)
 {
     char fault[STATE_FAULT_BYTES];
-    const char *wrong = state_check(l->state, fault) ? NULL : fault;
+    bool is_valid = state_check(l->state, fault) && state_check_ranges(l->state, fault);
+    const char *wrong = is_valid ? NULL : fault;
     if (wrong == NULL && l->state->applied > l->info.index)
         wrong = "its index is below that of its state";
     if (wrong == NULL && l->counts.digest != state_digest(l->state))

@@ -218,6 +218,35 @@ START_TEST(start_values_beyond_the_range_break_nothing)
 }
 END_TEST
 
+/* Checks that the state is rejected while *field has the value. */
+static void
+expect_out_of_range(uint64_t *field, uint64_t value, const char *text)
+{
+    char fault[STATE_FAULT_BYTES];
+    uint64_t before = *field;
+    *field = value;
+    ck_assert(!state_check_ranges(w.other, fault));
+    ck_assert_msg(strstr(fault, text) != NULL, "the fault is: %s", fault);
+    *field = before;
+    ck_assert_msg(state_check_ranges(w.other, fault), "the fault is: %s", fault);
+}
+
+/* The snapshot loader accepts each of these states, and each one would abort a leader. */
+START_TEST(a_restored_state_with_extreme_values_is_rejected)
+{
+    world_tick(&w, 400000);
+    world_commit(&w);
+    struct queue *q = state_queue(w.other, world_queue(&w)->number);
+    expect_out_of_range(&w.other->stamp_ms, RECORD_TIME_LIMIT - 1,
+                        "the cluster time is");
+    expect_out_of_range(&w.other->stamp_ms, WORLD_WALL_MS, "row is later");
+    expect_out_of_range(&q->next_order, RECORD_NUMBER_LIMIT, "next message order");
+    expect_out_of_range(&q->next_session, RECORD_NUMBER_LIMIT, "next session id");
+    expect_out_of_range(&q->settings[SETTING_STATS_FREQUENCY_SECS], UINT64_C(1) << 61,
+                        "stats-frequency-secs is 2305843009213693952");
+}
+END_TEST
+
 static void
 log_in_copy(uint64_t conn, enum login_role role)
 {
@@ -278,6 +307,7 @@ suite_bounds(void)
     tcase_add_test(tc, a_session_whose_time_is_up_cannot_be_resumed_before_it_ends);
     tcase_add_test(tc, a_page_is_as_long_as_it_may_be);
     tcase_add_test(tc, start_values_beyond_the_range_break_nothing);
+    tcase_add_test(tc, a_restored_state_with_extreme_values_is_rejected);
     tcase_add_test(tc, a_copy_subscriber_that_is_far_behind_is_closed);
     suite_add_tcase(suite, tc);
     return suite;
