@@ -164,6 +164,9 @@ static const struct ctl_command COMMANDS[] = {
     {.noun = "data", .verb = "repair", .arguments = "DIR", .min_args = 1, .max_args = 1, .ways = ON_MACHINE,
      .options = OPT(CONFIG) | OPT(YES), .help = "mend that of a node that no other can help",
      .run_cb = ctl_data_repair},
+    {.noun = "data", .verb = "skip-record", .arguments = "", .ways = ON_MACHINE,
+     .options = OPT(CONFIG) | OPT(INDEX) | OPT(REJOIN) | OPT(YES),
+     .help = "skip a log record that no node can apply", .run_cb = ctl_data_skip_record},
 
     {.noun = "msg", .verb = "list", .arguments = "", .ways = ON_SOCKET | ON_WSS, .right = RIGHT_ADMIN,
      .options = OPT(QUEUE) | OPT(COUNT) | OPT(AFTER) | OPT(BEFORE), .help = "messages: waiting, held and delayed",

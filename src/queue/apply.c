@@ -404,16 +404,22 @@ state_apply(struct state *s, uint64_t index, struct slice entry)
 {
     struct entry_reader reader;
     struct record record;
+    s->applying = (struct apply_position){.index = index};
     enum status status = entry_open(&reader, entry);
-    assert(status == ST_OK && "a committed entry cannot be read");
-    assert(index > s->applied && reader.stamp_ms >= s->stamp_ms);
-    while (state_is_readable(s) && (status = entry_next(&reader, &record)) == ST_OK)
+    assert(status == ST_OK && "the header of a committed entry cannot be decoded");
+    assert(index > s->applied);
+    assert(reader.stamp_ms >= s->stamp_ms &&
+           "the entry's timestamp is before that of the previous entry");
+    for (s->applying.record = 1;
+         state_is_readable(s) && (status = entry_next(&reader, &record)) == ST_OK;
+         s->applying.record++)
         state_apply_record(s, &record, reader.stamp_ms);
     if (!state_is_readable(s))
         return;
     assert(status != ST_VERSION &&
            "a record is of a kind that only a newer version of the program knows");
     assert(status == ST_NOTFOUND && "a record of a committed entry cannot be read");
+    s->applying.index = 0;
     s->behind_secs = reader.behind_secs;
     advance(s, index, reader.stamp_ms);
 }

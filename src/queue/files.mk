@@ -29,6 +29,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/record.c src/queue/record.h \
 	src/queue/record_decode.c \
 	src/queue/record_fields.h \
+	src/queue/record_skip.c src/queue/record_skip.h \
 	src/queue/returning.c \
 	src/queue/rollback.c \
 	src/queue/run.c src/queue/run.h \

@@ -15,6 +15,60 @@
 #include <assert.h>
 #include <string.h>
 
+const char *
+record_type_name(enum record_type type)
+{
+    static const char *const names[RECORD_TYPE_COUNT] = {
+        [RECORD_NOOP] = "noop",
+        [RECORD_EPOCH] = "epoch",
+        [RECORD_QUEUE_CREATE] = "queue-create",
+        [RECORD_QUEUE_DELETE] = "queue-delete",
+        [RECORD_LOGIN_SET] = "login-set",
+        [RECORD_SETTINGS_SET] = "settings-set",
+        [RECORD_PUBLISH] = "publish",
+        [RECORD_ASSIGN] = "assign",
+        [RECORD_ACK] = "ack",
+        [RECORD_NACK] = "nack",
+        [RECORD_DELETE] = "delete",
+        [RECORD_MOVE_TO_DLQ] = "move-to-dlq",
+        [RECORD_DLQ_DELETE] = "dlq-delete",
+        [RECORD_SESSION_OPEN] = "session-open",
+        [RECORD_SESSION_RESUME] = "session-resume",
+        [RECORD_SESSION_CAPACITY] = "session-capacity",
+        [RECORD_SESSION_SAVE] = "session-save",
+        [RECORD_SESSION_END] = "session-end",
+        [RECORD_SESSION_RECEIVED] = "session-received",
+        [RECORD_STATS_ROW] = "stats-row",
+        [RECORD_USAGE_ROW] = "usage-row",
+        [RECORD_RELEASE] = "release",
+        [RECORD_REDRIVE] = "redrive",
+        [RECORD_HISTORY_TRIM] = "history-trim",
+        [RECORD_LEVEL] = "level",
+        [RECORD_REDRIVE_SOME] = "redrive-some",
+        [RECORD_PURGE] = "purge",
+        [RECORD_SESSION_CLOSE] = "session-close",
+        [RECORD_LEASE] = "lease",
+        [RECORD_EXTEND] = "extend",
+        [RECORD_LEASES_OVER] = "leases-over",
+        [RECORD_RETURN] = "return",
+        [RECORD_LINK_OPEN] = "link-open",
+        [RECORD_REASON] = "reason",
+        [RECORD_DEDUPS_FORGET] = "dedups-forget",
+        [RECORD_ACCESS_SET] = "access-set",
+        [RECORD_ACCESS_DELETE] = "access-delete",
+        [RECORD_RUN_SET] = "run-set",
+        [RECORD_RUN_STEP] = "run-step",
+        [RECORD_TOPIC_MAKE] = "topic-make",
+        [RECORD_TOPIC_TRIM] = "topic-trim",
+        [RECORD_SUBSCRIPTION_SET] = "subscription-set",
+        [RECORD_FEED] = "feed",
+        [RECORD_EVENT] = "event",
+        [RECORD_RECEIPTS] = "receipts",
+        [RECORD_SESSION_ATTACH] = "session-attach",
+    };
+    return type < RECORD_TYPE_COUNT && names[type] != NULL ? names[type] : "unknown";
+}
+
 void
 entry_begin(struct bytes *out, uint64_t stamp_ms)
 {

@@ -25,6 +25,8 @@
 #define RECORD_VERSION      1
 #define RECORD_HEADER_BYTES 16 /* of an entry */
 #define RECORD_HEAD_BYTES   5  /* of a record: type and size */
+/* This bit in a record's type byte means that an operator has skipped the record. */
+#define RECORD_SKIPPED      0x80
 
 struct record {
     enum record_type type;
@@ -68,6 +70,9 @@ record_has_queue(enum record_type type)
            type != RECORD_ACCESS_SET && type != RECORD_ACCESS_DELETE &&
            type != RECORD_EVENT && type != RECORD_RECEIPTS;
 }
+
+/* Returns the type's name as holdfast-files(5) lists it, or "unknown". */
+const char *record_type_name(enum record_type type);
 
 /* Times, orders and session numbers are below these: arithmetic on them cannot
  * overflow, and a decoder refuses more. */

@@ -409,6 +409,18 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
     return ST_VERSION;
 }
 
+/* Handles a type byte that is not a known type. A skipped record becomes a NOOP. */
+static enum status
+pass_skipped(struct entry_reader *r, uint8_t type, struct record *ret_record)
+{
+    if (type <= RECORD_SKIPPED || type >= RECORD_SKIPPED + RECORD_TYPE_COUNT)
+        return ST_VERSION;
+    r->left--;
+    ret_record->type = RECORD_NOOP;
+    ret_record->queue = 0;
+    return ST_OK;
+}
+
 enum status
 entry_next(struct entry_reader *r, struct record *ret_record)
 {
@@ -422,7 +434,7 @@ entry_next(struct entry_reader *r, struct record *ret_record)
     if (r->reader.bad)
         return ST_CORRUPT;
     if (type == 0 || type >= RECORD_TYPE_COUNT)
-        return ST_VERSION;
+        return pass_skipped(r, type, ret_record);
     struct record record;
     struct reader in = reader_of(fields);
     record.type = (enum record_type)type;

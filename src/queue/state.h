@@ -53,6 +53,12 @@ struct message_pool {
     struct map_node *free; /* messages, by in_by_id.next */
 };
 
+/* The record that state_apply() is working on, for reporting a failed assertion. */
+struct apply_position {
+    uint64_t index;  /* of the log entry; 0 outside state_apply() */
+    uint32_t record; /* in the entry, from 1; 0 while the entry's header is checked */
+};
+
 struct state {
     struct list queues; /* by number */
     struct map by_name;
@@ -80,6 +86,7 @@ struct state {
     /* Is shown each RECEIPTS record, with the state as it is at that record; or NULL. */
     void (*receipts_cb)(void *ctx, const struct record_receipts *receipts);
     void *receipts_ctx;
+    struct apply_position applying;
     uint32_t image_mark;
     bool has_passed_on; /* follower: it has messages of durability 0 */
     bool is_heir;       /* and the next EPOCH is this node's own */

@@ -5,6 +5,7 @@
 #include "server/crash.h"
 
 #include "base/log.h"
+#include "server/assert_hook.h"
 
 #include <assert.h>
 #include <event2/event.h>
@@ -16,6 +17,7 @@ __assert_fail(const char *assertion,
               unsigned int line,
               const char *function)
 {
+    assert_hook_call(assertion);
     log_event(LOG_ERROR, "node.assertion",
               "file=%s line=%u function=%s assertion=%s consequence=aborting",
               log_quote(file), line, log_quote(function), log_quote(assertion));

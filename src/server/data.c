@@ -6,6 +6,7 @@
 #include "queue/salvage.h"
 #include "raft/offline/check.h"
 #include "server/data_archive.h"
+#include "server/log_trial.h"
 
 #include <errno.h>
 #include <grp.h>
@@ -66,10 +67,8 @@ data_give_file(const char *path, const char *dir)
     return EXIT_FAILED;
 }
 
-/* boot_id has DISK_BOOT_ID_MAX + 1 bytes. One that cannot be read is nobody's: then a
- * process that was killed counts as a machine that crashed. */
-static struct disk_options
-disk_options_of(const struct data_options *o, char *boot_id)
+struct disk_options
+data_disk_options(const struct data_options *o, char *boot_id)
 {
     struct disk_options d = {
         .dir = o->dir, .boot_id = boot_id, .salvage_cb = entry_has_damaged_bodies};
@@ -128,10 +127,11 @@ found_cb(void *ctx, const struct disk_finding *f)
 }
 
 static void
-end_json(struct listing *l, const struct disk_verdict *v)
+end_json(struct listing *l, const struct disk_verdict *v, const struct log_trial *trial)
 {
     struct json_writer *w = &l->w;
     json_array_end(w);
+    log_trial_put_json(trial, w, "failed_records");
     json_put_bool(w, "good", v->why == ST_OK && v->damaged_files == 0);
     json_put_bool(w, "starts", v->why == ST_OK);
     if (v->why != ST_OK)
@@ -153,8 +153,9 @@ end_json(struct listing *l, const struct disk_verdict *v)
 }
 
 static void
-print_verdict(const struct disk_verdict *v)
+print_verdict(const struct disk_verdict *v, const struct log_trial *trial)
 {
+    struct bytes failures = {0};
     (void)printf("node %llu, term %llu, %u member%s, snapshot up to %llu, log %llu to "
                  "%llu, the last of term %llu%s%s\n",
                  (unsigned long long)v->node_id, (unsigned long long)v->term,
@@ -168,6 +169,11 @@ print_verdict(const struct disk_verdict *v)
         (void)printf("%u entries hold messages with damaged bodies: the node starts, "
                      "and shows them as damaged in the dead letter queue\n",
                      v->damaged_bodies);
+    log_trial_format(trial, &failures);
+    if (failures.size > 0)
+        (void)printf("These log records cannot be applied:\n%.*s", (int)failures.size,
+                     (const char *)failures.data);
+    bytes_fini(&failures);
     if (v->why != ST_OK)
         (void)printf("damaged: %s\n", v->error.text);
     else if (v->damaged_files > 0)
@@ -176,30 +182,63 @@ print_verdict(const struct disk_verdict *v)
         (void)printf("good\n");
 }
 
+/* Applies the log of a directory whose files are intact, and puts a failure into the
+ * verdict. Returns an error, with its text in v->error, if that could not be done. */
+static enum status
+check_log(const struct disk_options *disk,
+          struct disk_verdict *v,
+          struct log_trial *trial)
+{
+    struct disk_entries *entries = NULL;
+    enum status st = disk_entries_open(disk, false, &entries, &v->error);
+    if (st == ST_OK)
+        st = log_trial_run(trial, disk->dir, entries, &v->error);
+    disk_entries_close(entries);
+    if (st == ST_OK && trial->failure_count > 0) {
+        unsigned long long index = trial->failures[0].index;
+        st = ST_CORRUPT;
+        (void)snprintf(
+            v->error.text, sizeof v->error.text,
+            "log entry %llu cannot be applied; to skip it, stop all nodes and "
+            "run 'holdfastctl data skip-record --config FILE --index %llu' on "
+            "each; see SKIPPING A LOG RECORD in holdfast-cluster(7)",
+            index, index);
+    }
+    if (st != ST_CORRUPT && st != ST_VERSION)
+        return st;
+    v->why = st;
+    return ST_OK;
+}
+
 int
 data_check(const struct data_options *options)
 {
     char boot_id[DISK_BOOT_ID_MAX + 1];
-    struct disk_options disk = disk_options_of(options, boot_id);
+    struct disk_options disk = data_disk_options(options, boot_id);
     struct disk_verdict v;
+    struct log_trial trial = {0};
     struct listing l = {.is_json = options->is_json};
     json_write_begin(&l.w, &l.out);
     json_object_begin(&l.w, NULL);
     json_put_string(&l.w, "dir", options->dir);
     json_array_begin(&l.w, "files");
     enum status st = disk_check(&disk, found_cb, &l, &v);
+    if (st == ST_OK && v.why == ST_OK)
+        st = check_log(&disk, &v, &trial);
     if (st != ST_OK) {
+        log_trial_fini(&trial);
         bytes_fini(&l.out);
         return data_fail(st, &v.error);
     }
     v.damaged_files +=
         data_check_archives(options->dir, v.snapshot_index, found_cb, &l);
     if (options->is_json) {
-        end_json(&l, &v);
+        end_json(&l, &v, &trial);
     } else {
         bytes_fini(&l.out);
-        print_verdict(&v);
+        print_verdict(&v, &trial);
     }
+    log_trial_fini(&trial);
     return v.why == ST_OK && v.damaged_files == 0 ? EXIT_DONE : EXIT_FAILED;
 }
 
@@ -329,7 +368,7 @@ data_repair(const struct data_options *options)
 {
     char boot_id[DISK_BOOT_ID_MAX + 1];
     char aside[DISK_ASIDE_NAME_BYTES] = "";
-    struct disk_options disk = disk_options_of(options, boot_id);
+    struct disk_options disk = data_disk_options(options, boot_id);
     struct disk_error error;
     struct disk_mend m;
     if (data_become_owner(options->dir) != EXIT_DONE)

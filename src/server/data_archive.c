@@ -4,28 +4,15 @@
 #include "archive/disk/folder.h"
 #include "archive/listing.h"
 #include "base/crc32c.h"
-#include "queue/image.h"
-#include "raft/disk/picture.h"
+#include "server/log_trial.h"
 
 #include <stdio.h>
 
 static enum status
 load_catalogue(const char *dir, uint64_t index, struct archive_listing *ret_listing)
 {
-    struct disk_picture *picture = NULL;
-    struct image_loader *loader = image_loader_new();
     struct state *state = NULL;
-    struct slice piece;
-    enum status st = disk_picture_open(dir, index, &picture);
-    while (st == ST_OK && (st = disk_picture_next(picture, &piece)) == ST_OK &&
-           piece.size > 0)
-        st = image_loader_feed(loader, piece);
-    disk_picture_close(picture);
-    if (st != ST_OK) {
-        image_loader_free(loader);
-        return st;
-    }
-    st = image_loader_finish(loader, &state);
+    enum status st = log_trial_load_snapshot(dir, index, &state);
     if (st == ST_OK)
         (void)archive_listing_make(state, NULL, 0, ret_listing);
     state_free(state);

@@ -1,6 +1,7 @@
 # holdfastd: everything but main.c is in a library, so that tests can link it.
 noinst_LIBRARIES += src/server/libserver.a
 src_server_libserver_a_SOURCES = \
+	src/server/assert_hook.c src/server/assert_hook.h \
 	src/server/backup.c src/server/backup.h \
 	src/server/backup_load.c src/server/backup_load.h \
 	src/server/backup_restore.c \
@@ -10,10 +11,12 @@ src_server_libserver_a_SOURCES = \
 	src/server/config_user.c src/server/config_user.h \
 	src/server/data.c src/server/data.h \
 	src/server/data_archive.c src/server/data_archive.h \
+	src/server/data_skip.c \
 	src/server/doors.c src/server/doors.h \
 	src/server/init.c src/server/init.h \
 	src/server/join.c src/server/join.h \
 	src/server/life.c src/server/life.h \
+	src/server/log_trial.c src/server/log_trial.h \
 	src/server/recover.c src/server/recover.h \
 	src/server/rejoin.c src/server/rejoin.h \
 	src/server/stop.c \

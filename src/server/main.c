@@ -7,6 +7,7 @@
  *   holdfastd --config FILE --recover     go on alone with it
  *   holdfastd --data-check DIR            examine one of a stopped node
  *   holdfastd --data-repair DIR           mend one that no other node can help
+ *   holdfastd --config FILE --skip-record INDEX    skip a log record that fails
  *   holdfastd --backup-check FILE         examine a backup
  *   holdfastd --backup-cut FILE TO [--queue NAME] [--no-secrets]  a part of it
  *   holdfastd --restore FILE --config FILE         make a data directory of it
@@ -17,7 +18,9 @@
 #include "base/log.h"
 #include "base/map.h"
 #include "base/version.h"
+#include "control/commands_args.h"
 #include "node/process.h"
+#include "server/assert_hook.h"
 #include "server/backup.h"
 #include "server/config_check.h"
 #include "server/crash.h"
@@ -43,6 +46,7 @@ static const char USAGE[] =
     "       holdfastd --config FILE --recover [--yes] [--json]\n"
     "       holdfastd --data-check DIR [--json] [--config FILE]\n"
     "       holdfastd --data-repair DIR [--yes] [--json] [--config FILE]\n"
+    "       holdfastd --config FILE --skip-record INDEX [--rejoin] [--yes] [--json]\n"
     "       holdfastd --backup-check FILE [--name NAME] [--json]\n"
     "       holdfastd --backup-cut FILE TO [--queue NAME] [--no-secrets]\n"
     "       holdfastd --restore FILE --config FILE [--queue NAME] [--json]\n"
@@ -133,7 +137,12 @@ parse_arguments(int argc, char **argv, struct arguments *ret_arguments)
         else if (strcmp(argv[i], "--data-repair") == 0 && i + 1 < argc) {
             ret_arguments->data.dir = argv[++i];
             ret_arguments->is_repair = true;
-        } else if (strcmp(argv[i], "--json") == 0)
+        } else if (strcmp(argv[i], "--skip-record") == 0 && i + 1 < argc) {
+            if (!command_read_number(argv[++i], &ret_arguments->data.index))
+                return false;
+        } else if (strcmp(argv[i], "--rejoin") == 0)
+            ret_arguments->data.is_rejoin = true;
+        else if (strcmp(argv[i], "--json") == 0)
             ret_arguments->data.is_json = true;
         else if (strcmp(argv[i], "--yes") == 0)
             ret_arguments->data.is_sure = true;
@@ -145,6 +154,10 @@ parse_arguments(int argc, char **argv, struct arguments *ret_arguments)
     if (ret_arguments->backup.file != NULL)
         return backup_is_asked_well(ret_arguments);
     if (ret_arguments->user != NULL && !ret_arguments->is_check)
+        return false;
+    if (ret_arguments->data.index != 0)
+        return ret_arguments->config != NULL && ret_arguments->data.dir == NULL;
+    if (ret_arguments->data.is_rejoin)
         return false;
     return ret_arguments->config != NULL || ret_arguments->data.dir != NULL;
 }
@@ -161,6 +174,29 @@ open_log(const struct config *c)
     return fd;
 }
 
+/* If an assertion fails while a committed entry is applied, every restart would fail in the
+ * same way. This hook logs which entry it is and how to skip it, and exits. */
+static void
+assertion_failed_cb(void *ctx, const char *assertion)
+{
+    struct node *n = ctx;
+    struct apply_position at = replica_state(n->replica)->applying;
+    char consequence[400];
+    if (at.index == 0)
+        return;
+    (void)snprintf(
+        consequence, sizeof consequence,
+        "exiting; run 'holdfastctl data check %.200s', then 'holdfastctl data "
+        "skip-record' as described under SKIPPING A LOG RECORD in "
+        "holdfast-cluster(7)",
+        n->config->data_dir);
+    log_event(LOG_ERROR, "raft.apply_failed",
+              "index=%llu record=%u assertion=%s consequence=%s",
+              (unsigned long long)at.index, at.record, log_quote(assertion),
+              log_quote(consequence));
+    _exit(1);
+}
+
 /* What to exit with; -1: its data was set aside, and it is to run again. */
 static int
 run_once(struct config *c, bool has_log_file)
@@ -170,7 +206,9 @@ run_once(struct config *c, bool has_log_file)
     int code = 1;
     bool is_started = node_open(c, &trouble, &n) == ST_OK;
     if (is_started) {
+        assert_hook_set(assertion_failed_cb, n);
         code = node_run(n);
+        assert_hook_set(NULL, NULL);
         node_close(n);
     }
     if (trouble.why != ST_OK && rejoin_try(c, &trouble) == ST_OK)
@@ -209,7 +247,7 @@ static void
 refuse_config(const struct arguments *a, const char *error)
 {
     if (a->is_check || a->is_init || a->is_join || a->is_recovery ||
-        a->data.dir != NULL || a->backup.file != NULL)
+        a->data.dir != NULL || a->data.index != 0 || a->backup.file != NULL)
         (void)fprintf(stderr, "holdfastd: %s\n", error);
     else
         log_event(LOG_ERROR, "config.refused", "what=%s consequence=exiting",
@@ -238,8 +276,12 @@ main(int argc, char **argv)
     }
     int code = 0;
     arguments.data.config = c;
+    if (arguments.data.index != 0 && c != NULL)
+        arguments.data.dir = c->data_dir;
     if (arguments.backup.file != NULL)
         code = run_backup(&arguments, c);
+    else if (arguments.data.index != 0)
+        code = data_skip_record(&arguments.data);
     else if (arguments.data.dir != NULL)
         code = arguments.is_repair ? data_repair(&arguments.data)
                                    : data_check(&arguments.data);

@@ -187,6 +187,7 @@ function calls() {
     ["context set", ["json", ...wss()]], ["context list"], ["context use", ["json"]], ["context show"], ["context delete", ["json", "--yes"]],
     ["bench", ["--yes", "--count", "20", "--publishers", "1", "--subscribers", "1", "--seconds", "5"]], ["help"],
     ["data check", [join(cluster.dir, "node1", "data")], EXIT.exists], ["data repair", [join(cluster.dir, "node1", "data"), "--yes"], EXIT.exists],
+    ["data skip-record", ["--config", join(cluster.dir, "node1", "holdfast.conf"), "--index", "1", "--yes"], EXIT.exists],
     ["data init", ["--config", join(cluster.dir, "node1", "holdfast.conf")], EXIT.exists],
     ["msg history", [id, "--queue", "demo"], EXIT.notFound], ["msg purge", ["--queue", "demo", "--dry-run"]], ["dlq redrive", ["--all", "--queue", "demo", "--dry-run"]],
     ["dlq purge", ["--queue", "demo", "--yes"]], ["session list", ["--queue", "demo"]], ["session end", ["77", "--queue", "demo", "--yes"], EXIT.notFound],

@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "queue/image.h"
 #include "queue/journal.h"
+#include "queue/record_skip.h"
 #include "queue/salvage.h"
 #include "tests/fuzz/good.h"
 #include "tests/fuzz/records_fit.h"
@@ -80,7 +81,8 @@ check_decoding(struct slice entry)
     struct entry_reader reader;
     struct record record;
     struct bytes again = {0};
-    bool can_encode = true;
+    bool can_encode =
+        !entry_has_skipped(entry); /* A skipped record decodes as a NOOP. */
     enum status status = entry_open(&reader, entry);
     if (status == ST_OK) {
         entry_begin(&again, reader.stamp_ms);

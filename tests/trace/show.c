@@ -85,52 +85,11 @@ show_settings(struct bytes *out, const struct record_settings_set *set)
                      set->items[i].value);
 }
 
-static const char *
-record_name(enum record_type type)
-{
-    static const char *const names[RECORD_TYPE_COUNT] = {
-        [RECORD_NOOP] = "noop",
-        [RECORD_EPOCH] = "epoch",
-        [RECORD_QUEUE_CREATE] = "queue-create",
-        [RECORD_QUEUE_DELETE] = "queue-delete",
-        [RECORD_LOGIN_SET] = "login-set",
-        [RECORD_SETTINGS_SET] = "settings-set",
-        [RECORD_PUBLISH] = "publish",
-        [RECORD_ASSIGN] = "assign",
-        [RECORD_ACK] = "ack",
-        [RECORD_NACK] = "nack",
-        [RECORD_DELETE] = "delete",
-        [RECORD_MOVE_TO_DLQ] = "move-to-dlq",
-        [RECORD_DLQ_DELETE] = "dlq-delete",
-        [RECORD_SESSION_OPEN] = "session-open",
-        [RECORD_SESSION_RESUME] = "session-resume",
-        [RECORD_SESSION_CAPACITY] = "session-capacity",
-        [RECORD_SESSION_SAVE] = "session-save",
-        [RECORD_SESSION_END] = "session-end",
-        [RECORD_SESSION_RECEIVED] = "session-received",
-        [RECORD_STATS_ROW] = "stats-row",
-        [RECORD_USAGE_ROW] = "usage-row",
-        [RECORD_RELEASE] = "release",
-        [RECORD_REDRIVE] = "redrive",
-        [RECORD_HISTORY_TRIM] = "history-trim",
-        [RECORD_LEVEL] = "level",
-        [RECORD_REDRIVE_SOME] = "redrive-some",
-        [RECORD_PURGE] = "purge",
-        [RECORD_SESSION_CLOSE] = "session-close",
-        [RECORD_EVENT] = "event",
-        [RECORD_RECEIPTS] = "receipts",
-        [RECORD_SESSION_ATTACH] = "session-attach",
-        [RECORD_ACCESS_SET] = "access-set",
-        [RECORD_ACCESS_DELETE] = "access-delete",
-    };
-    return names[type];
-}
-
 static void
 show_session(struct show *show, const struct record *record)
 {
     const struct record_session *fields = &record->session;
-    bytes_printf(show->out, "%s", record_name(record->type));
+    bytes_printf(show->out, "%s", record_type_name(record->type));
     bytes_printf(show->out, " number=%" PRIu64, fields->session);
     if (record->type == RECORD_SESSION_OPEN || record->type == RECORD_SESSION_RESUME)
         bytes_printf(show->out, " id=%s capacity=%" PRIu32,
@@ -143,7 +102,7 @@ static void
 show_sweep(struct show *show, const struct record *record)
 {
     const struct record_sweep *sweep = &record->sweep;
-    bytes_printf(show->out, "%s count=%" PRIu32, record_name(record->type),
+    bytes_printf(show->out, "%s count=%" PRIu32, record_type_name(record->type),
                  sweep->count);
     bytes_printf(show->out, " from=%s", name_of(&show->messages, &sweep->first));
     bytes_printf(show->out, " to=%s", name_of(&show->messages, &sweep->last));
@@ -164,7 +123,7 @@ show_record(struct show *show, const struct record *record)
         show_session(show, record);
     } else if ((type >= RECORD_ASSIGN && type <= RECORD_DLQ_DELETE) ||
                type == RECORD_RELEASE || type == RECORD_REDRIVE) {
-        bytes_printf(out, "%s %s", record_name(type),
+        bytes_printf(out, "%s %s", record_type_name(type),
                      name_of(&show->messages, &record->message.id));
         if (type == RECORD_ASSIGN)
             bytes_printf(out, " to=%" PRIu64, record->message.session);
@@ -181,7 +140,7 @@ show_record(struct show *show, const struct record *record)
     } else if (type == RECORD_LEVEL) {
         bytes_printf(out, "level %" PRIu32, record->level);
     } else {
-        bytes_put_text(out, record_name(type));
+        bytes_put_text(out, record_type_name(type));
     }
     bytes_put_text(out, "\n");
 }

@@ -45,6 +45,8 @@
     X(ALLOW, TEXT, allow, "allow", "QUEUES:RIGHT,... ...", 0, 0, NODE, "what the key may do") \
     X(WITH_ARCHIVE, FLAG, has_archive, "with-archive", NULL, 0, 0, OWN, "with the archives of the topics") \
     X(NO_SECRETS, FLAG, has_no_secrets, "no-secrets", NULL, 0, 0, OWN, "leave out the secrets of access keys") \
+    X(INDEX, NUMBER, index, "index", "N", 1, 1000000000000000000, OWN, "the log entry that data check names") \
+    X(REJOIN, FLAG, is_rejoin, "rejoin", NULL, 0, 0, OWN, "quarantine the data if its snapshot includes the entry") \
     X(INVITE, FILE, invite, "invite", "FILE", 0, 0, OWN, "what cluster invite printed") \
     X(CA_CERT, FILE, ca_cert, "ca-cert", "FILE", 0, 0, OWN, "certificate of the authority") \
     X(CA_KEY, FILE, ca_key, "ca-key", "FILE", 0, 0, OWN, "key of the authority") \

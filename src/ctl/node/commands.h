@@ -24,6 +24,7 @@ enum ctl_exit ctl_run_watch(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_data_init(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_data_check(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_data_repair(const struct options *o, int argc, char **argv);
+enum ctl_exit ctl_data_skip_record(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_cluster_add(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_cluster_remove(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_cluster_replace(const struct options *o, int argc, char **argv);

@@ -4,6 +4,7 @@
 #include "ctl/node/commands.h"
 #include "ctl/node/daemon.h"
 
+#include <stdio.h>
 #include <string.h>
 
 /* option: holdfastd's; dir: its value, or NULL. */
@@ -50,6 +51,30 @@ ctl_data_repair(const struct options *o, int argc, char **argv)
 {
     (void)argc;
     return run_data(o, "--data-repair", argv[0]);
+}
+
+enum ctl_exit
+ctl_data_skip_record(const struct options *o, int argc, char **argv)
+{
+    char index[24];
+    const char *arguments[DAEMON_ARGUMENTS_MAX] = {"holdfastd", "--skip-record", index,
+                                                   "--config", o->config};
+    int count = 5;
+    (void)argc;
+    (void)argv;
+    if (o->config == NULL || o->index == 0)
+        return ctl_fail(o, CTL_USAGE,
+                        "usage: holdfastctl data skip-record --config FILE --index N "
+                        "[--rejoin] [--yes]");
+    (void)snprintf(index, sizeof index, "%llu", (unsigned long long)o->index);
+    if (o->is_rejoin)
+        arguments[count++] = "--rejoin";
+    if (o->is_sure)
+        arguments[count++] = "--yes";
+    if (o->is_json)
+        arguments[count++] = "--json";
+    enum ctl_exit code = ctl_check_file(o, o->config);
+    return code == CTL_DONE ? daemon_command(o, arguments) : code;
 }
 
 enum ctl_exit

@@ -1,0 +1,57 @@
+/* Reads the log of a stopped node entry by entry, and replaces payloads in place.
+ *
+ * This is the storage side of `holdfastctl data check` and `data skip-record`. The
+ * payloads are opaque here. All functions are for one thread. */
+#ifndef HF_RAFT_OFFLINE_ENTRIES_H
+#define HF_RAFT_OFFLINE_ENTRIES_H
+
+#include "raft/disk/disk.h"
+
+struct disk_entries;
+
+/* What the node would find at its next start. */
+struct disk_entries_info {
+    uint64_t snapshot_index;     /* 0 if there is no snapshot */
+    uint64_t first_index;        /* may be at or below snapshot_index */
+    uint64_t last_index;         /* first_index - 1 if the log is empty */
+    struct rlog_members members; /* the newest in the log or the snapshot */
+};
+
+/* Locks the data directory and scans its log without changing it.
+ *
+ * If is_writable is true, the lock is exclusive and the directory must belong to
+ * options->node_id and options->cluster_id. The caller closes ret_entries. Returns the
+ * same errors as disk_open(), with their text in ret_error. */
+enum status disk_entries_open(const struct disk_options *options,
+                              bool is_writable,
+                              struct disk_entries **ret_entries,
+                              struct disk_error *ret_error) MUST_USE;
+/* Releases the lock and frees entries, which may be NULL. */
+void disk_entries_close(struct disk_entries *entries);
+/* Returns a pointer that is valid until entries is closed. */
+const struct disk_entries_info *disk_entries_info(const struct disk_entries *entries);
+
+/* Reads the entry at index, which is from first_index to last_index.
+ *
+ * The caller owns ret_entry->blob and may modify its bytes. Returns ST_CORRUPT or ST_IO
+ * if the entry cannot be read. */
+enum status disk_entries_read(struct disk_entries *entries,
+                              uint64_t index,
+                              struct rlog_entry *ret_entry) MUST_USE;
+
+/* Replaces the payloads of count entries with payloads of the same size.
+ *
+ * replacements is in ascending index order, and entries must be writable. The affected
+ * segment files are first copied to a new quarantine directory, which records reason and
+ * whose name is returned in ret_quarantine. Each segment is then replaced atomically,
+ * the newest first. After a crash, the first entry is therefore either unchanged or
+ * replaced together with all the others.
+ * Returns ST_RANGE if there are too many quarantine directories, ST_FULL or ST_IO. */
+enum status disk_entries_replace(struct disk_entries *entries,
+                                 const struct rlog_entry *replacements,
+                                 size_t count,
+                                 const char *reason,
+                                 char ret_quarantine[DISK_ASIDE_NAME_BYTES],
+                                 struct disk_error *ret_error) MUST_USE;
+
+#endif

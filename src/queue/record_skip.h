@@ -1,0 +1,26 @@
+/* Marks records of an encoded log entry as skipped, for `holdfastctl data skip-record`.
+ *
+ * A skipped record has RECORD_SKIPPED set in its type byte. Its other bytes do not change,
+ * and entry_next() returns it as a NOOP. These functions only follow the record headers,
+ * so they also work on records that do not decode. They are pure and accept any bytes. */
+#ifndef HF_QUEUE_RECORD_SKIP_H
+#define HF_QUEUE_RECORD_SKIP_H
+
+#include "base/blob.h"
+#include "queue/record.h"
+
+/* Returns the bytes of a record, from its type byte on. The first record has position 1.
+ * Returns an empty slice if the entry has no complete record at that position. */
+struct slice entry_record_at(struct slice entry, uint32_t position);
+/* Returns true if any record of the entry is marked as skipped. */
+bool entry_has_skipped(struct slice entry);
+
+/* Marks the record at position as skipped. Returns false, and changes nothing, if there is
+ * no such record or it is already skipped. */
+bool entry_skip_record(struct blob *entry, uint32_t position) MUST_USE;
+/* Turns an entry whose header or record sizes are wrong into a valid entry of the same size
+ * that has the timestamp stamp_ms and one skipped record. Returns false, and changes
+ * nothing, if the entry is too short for that. */
+bool entry_skip_all(struct blob *entry, uint64_t stamp_ms) MUST_USE;
+
+#endif

@@ -1,0 +1,369 @@
+/* Runs the child processes of a log trial and describes the records that fail in them. */
+#include "server/log_trial.h"
+
+#include "base/mem.h"
+#include "queue/image.h"
+#include "queue/record_skip.h"
+#include "raft/disk/picture.h"
+#include "server/assert_hook.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* What a child reports to its parent through shared memory. */
+struct child_report {
+    bool is_finished;
+    struct apply_position failed; /* index is 0 unless applying an entry failed */
+    char reason[TRIAL_REASON_BYTES];
+};
+
+struct applier {
+    struct log_trial *trial;
+    struct disk_entries *entries;
+    struct state *state;
+    uint64_t next_index;
+    struct child_report *report;
+    struct disk_error *error;
+};
+
+enum status
+log_trial_load_snapshot(const char *dir, uint64_t index, struct state **ret_state)
+{
+    struct disk_picture *reader = NULL;
+    struct image_loader *loader = image_loader_new();
+    struct slice chunk;
+    enum status st = disk_picture_open(dir, index, &reader);
+    while (st == ST_OK && (st = disk_picture_next(reader, &chunk)) == ST_OK &&
+           chunk.size > 0)
+        st = image_loader_feed(loader, chunk);
+    disk_picture_close(reader);
+    if (st == ST_OK)
+        return image_loader_finish(loader, ret_state);
+    image_loader_free(loader);
+    return st;
+}
+
+/* Returns the modified copy of the entry at next_index, or NULL if there is none. */
+static struct rlog_entry *
+next_replacement(const struct applier *a)
+{
+    const struct log_trial *t = a->trial;
+    struct rlog_entry *last =
+        t->replacement_count == 0 ? NULL : &t->replacements[t->replacement_count - 1];
+    return last != NULL && last->index == a->next_index ? last : NULL;
+}
+
+static enum status
+read_next(struct applier *a, struct rlog_entry *ret_entry)
+{
+    enum status st = disk_entries_read(a->entries, a->next_index, ret_entry);
+    if (st == ST_OK)
+        return ST_OK;
+    (void)snprintf(a->error->text, sizeof a->error->text,
+                   "log entry %" PRIu64 " cannot be read: %s", a->next_index,
+                   status_name(st));
+    return ST_IO;
+}
+
+static enum status
+apply_through(struct applier *a, uint64_t last_index)
+{
+    for (; a->next_index <= last_index; a->next_index++) {
+        const struct rlog_entry *replacement = next_replacement(a);
+        struct rlog_entry entry;
+        if (replacement != NULL) {
+            entry = *replacement;
+            blob_get(entry.blob);
+        } else if (read_next(a, &entry) != ST_OK) {
+            return ST_IO;
+        }
+        if (entry.type == RLOG_COMMAND)
+            state_apply(a->state, entry.index, rlog_payload(&entry));
+        else
+            state_skip(a->state, entry.index);
+        blob_put(entry.blob);
+    }
+    return ST_OK;
+}
+
+/* --- The child --- */
+
+static struct applier *child_applier; /* for the signal handler */
+
+static void
+child_failed_cb(void *ctx, const char *assertion)
+{
+    struct applier *a = ctx;
+    /* Prefer the explanation in `condition && "explanation"` to the condition. */
+    const char *quote = strchr(assertion, '"');
+    const char *text = quote != NULL ? quote + 1 : assertion;
+    size_t size = strcspn(text, "\"");
+    if (size >= sizeof a->report->reason)
+        size = sizeof a->report->reason - 1;
+    memcpy(a->report->reason, text, size);
+    a->report->failed = a->state->applying;
+    _exit(1);
+}
+
+static void
+child_signal_cb(int number)
+{
+    (void)number;
+    child_failed_cb(child_applier, "applying it crashes the process");
+}
+
+static void __attribute__((noreturn)) run_child(struct applier *a)
+{
+    static const int faults[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL};
+    child_applier = a;
+    assert_hook_set(child_failed_cb, a);
+    for (size_t i = 0; i < sizeof faults / sizeof faults[0]; i++)
+        (void)signal(faults[i], child_signal_cb);
+    a->report->is_finished =
+        apply_through(a, disk_entries_info(a->entries)->last_index) == ST_OK;
+    _exit(0);
+}
+
+/* Applies the rest of the log in a child. Returns ST_OK if a->report has its result. */
+static enum status
+try_remaining(struct applier *a)
+{
+    int status = 0;
+    memset(a->report, 0, sizeof *a->report);
+    pid_t child = fork();
+    if (child == 0)
+        run_child(a);
+    if (child < 0) {
+        (void)snprintf(a->error->text, sizeof a->error->text,
+                       "cannot start a process to apply the log: %s", strerror(errno));
+        return ST_IO;
+    }
+    while (waitpid(child, &status, 0) < 0 && errno == EINTR)
+        continue;
+    if (a->report->is_finished || a->report->failed.index != 0)
+        return ST_OK;
+    (void)snprintf(
+        a->error->text, sizeof a->error->text,
+        "the process that applies the log ended early (%s %d), and no record "
+        "was the cause; check the disk and the free memory, then retry",
+        WIFSIGNALED(status) ? "signal" : "exit status",
+        WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status));
+    return ST_IO;
+}
+
+/* --- The parent --- */
+
+/* Decodes the entry up to the record at position, and returns the last status. */
+static enum status
+decode_at(struct slice entry, uint32_t position, struct record *ret_record)
+{
+    struct entry_reader reader;
+    enum status st = entry_open(&reader, entry);
+    for (uint32_t i = 0; st == ST_OK && i < position; i++)
+        st = entry_next(&reader, ret_record);
+    return st;
+}
+
+/* Copies a name from the log so that it is safe to print and valid UTF-8. */
+static void
+copy_printable(struct slice name, char out[LIMIT_QUEUE_NAME_BYTES + 1])
+{
+    size_t size =
+        name.size < LIMIT_QUEUE_NAME_BYTES ? name.size : LIMIT_QUEUE_NAME_BYTES;
+    for (size_t i = 0; i < size; i++)
+        out[i] = name.data[i] > ' ' && name.data[i] <= '~' ? (char)name.data[i] : '?';
+    out[size] = '\0';
+}
+
+/* Fills in what the record is about. decoded is NULL if the record does not decode. */
+static void
+describe(const struct state *s,
+         struct slice bytes,
+         const struct record *decoded,
+         struct failed_record *f)
+{
+    struct reader r = reader_of(bytes);
+    enum record_type type = (enum record_type)read_u8(&r);
+    (void)read_u32(&r);
+    uint32_t number = read_u32(&r);
+    const struct queue *q = state_queue(s, number);
+    f->type = record_type_name(type);
+    f->size_bytes = (uint32_t)bytes.size;
+    if (decoded != NULL && type == RECORD_QUEUE_CREATE)
+        copy_printable(decoded->create.name, f->queue);
+    else if (q != NULL)
+        copy_printable(slice_from_text(q->name), f->queue);
+    else if (number != 0)
+        (void)snprintf(f->queue, sizeof f->queue, "#%" PRIu32, number);
+    if (type == RECORD_ACCESS_SET || type == RECORD_ACCESS_DELETE) {
+        uint8_t size = read_u8(&r);
+        copy_printable(read_slice(&r, size), f->id);
+    } else if (decoded != NULL && type == RECORD_PUBLISH) {
+        uuid_format(&decoded->publish.id, f->id);
+    } else if (decoded != NULL && type >= RECORD_ASSIGN && type <= RECORD_DLQ_DELETE) {
+        uuid_format(&decoded->message.id, f->id);
+    }
+}
+
+/* Skips the record that the child reported, in the copy of its entry. */
+static enum status
+skip_in_entry(struct applier *a, struct rlog_entry *entry, struct failed_record *f)
+{
+    struct record record;
+    struct slice payload = rlog_payload(entry);
+    struct slice bytes = entry_record_at(payload, f->position);
+    enum status decoded = decode_at(payload, f->position, &record);
+    if (decoded == ST_VERSION) {
+        (void)snprintf(a->error->text, sizeof a->error->text,
+                       "log entry %" PRIu64 " was written by a newer version of "
+                       "Holdfast; upgrade this node",
+                       entry->index);
+        return ST_VERSION;
+    }
+    if (bytes.size > 0) {
+        describe(a->state, bytes, decoded == ST_OK ? &record : NULL, f);
+        if (entry_skip_record(entry->blob, f->position))
+            return ST_OK;
+    }
+    bool is_repeated =
+        f > a->trial->failures && f[-1].index == f->index && f[-1].position == 0;
+    f->position = 0;
+    f->type = "entry";
+    f->size_bytes = entry->size;
+    if (!is_repeated && entry->blob != NULL &&
+        entry_skip_all(entry->blob, a->state->stamp_ms))
+        return ST_OK;
+    (void)snprintf(a->error->text, sizeof a->error->text,
+                   "log entry %" PRIu64 " cannot be applied or skipped: %s",
+                   entry->index, f->reason);
+    return ST_CORRUPT;
+}
+
+static enum status
+skip_failed(struct applier *a)
+{
+    struct log_trial *t = a->trial;
+    enum status st = apply_through(a, a->report->failed.index - 1);
+    if (st == ST_OK && next_replacement(a) == NULL) {
+        t->replacements = mem_realloc(t->replacements, (t->replacement_count + 1) *
+                                                           sizeof *t->replacements);
+        st = read_next(a, &t->replacements[t->replacement_count]);
+        t->replacement_count += st == ST_OK;
+    }
+    if (st != ST_OK)
+        return st;
+    struct rlog_entry *entry = next_replacement(a);
+    t->failures =
+        mem_realloc(t->failures, (t->failure_count + 1) * sizeof *t->failures);
+    struct failed_record *f = &t->failures[t->failure_count];
+    *f = (struct failed_record){.index = entry->index,
+                                .term = entry->term,
+                                .position = a->report->failed.record};
+    memcpy(f->reason, a->report->reason, sizeof f->reason);
+    st = skip_in_entry(a, entry, f);
+    t->failure_count += st == ST_OK;
+    return st;
+}
+
+static enum status
+load_state(struct applier *a, const char *dir, uint64_t snapshot_index)
+{
+    if (snapshot_index == 0) {
+        a->state = state_new();
+        return ST_OK;
+    }
+    enum status st = log_trial_load_snapshot(dir, snapshot_index, &a->state);
+    if (st == ST_OK)
+        return ST_OK;
+    (void)snprintf(a->error->text, sizeof a->error->text,
+                   "the snapshot up to entry %" PRIu64 " cannot be loaded: %s",
+                   snapshot_index, status_name(st));
+    return st == ST_CORRUPT || st == ST_VERSION ? st : ST_IO;
+}
+
+enum status
+log_trial_run(struct log_trial *trial,
+              const char *dir,
+              struct disk_entries *entries,
+              struct disk_error *ret_error)
+{
+    uint64_t snapshot_index = disk_entries_info(entries)->snapshot_index;
+    struct applier a = {.trial = trial,
+                        .entries = entries,
+                        .next_index = snapshot_index + 1,
+                        .error = ret_error};
+    *trial = (struct log_trial){0};
+    a.report = mmap(NULL, sizeof *a.report, PROT_READ | PROT_WRITE,
+                    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (a.report == MAP_FAILED) {
+        (void)snprintf(ret_error->text, sizeof ret_error->text,
+                       "cannot allocate shared memory: %s", strerror(errno));
+        return ST_IO;
+    }
+    enum status st = load_state(&a, dir, snapshot_index);
+    /* Each iteration skips one more record, so the size of the log bounds this loop. */
+    while (st == ST_OK && (st = try_remaining(&a)) == ST_OK && !a.report->is_finished)
+        st = skip_failed(&a);
+    state_free(a.state);
+    (void)munmap(a.report, sizeof *a.report);
+    return st;
+}
+
+void
+log_trial_fini(struct log_trial *trial)
+{
+    for (size_t i = 0; i < trial->replacement_count; i++)
+        blob_put(trial->replacements[i].blob);
+    mem_free(trial->replacements);
+    mem_free(trial->failures);
+    *trial = (struct log_trial){0};
+}
+
+void
+log_trial_format(const struct log_trial *trial, struct bytes *out)
+{
+    for (size_t i = 0; i < trial->failure_count; i++) {
+        const struct failed_record *f = &trial->failures[i];
+        bytes_printf(out, "  entry %" PRIu64 " (term %" PRIu64 "), ", f->index,
+                     f->term);
+        if (f->position == 0)
+            bytes_put_text(out, "all records");
+        else
+            bytes_printf(out, "record %" PRIu32 ": %s", f->position, f->type);
+        if (f->id[0] != '\0')
+            bytes_printf(out, " %s", f->id);
+        if (f->queue[0] != '\0')
+            bytes_printf(out, ", queue %s", f->queue);
+        bytes_printf(out, ", %" PRIu32 " bytes: %s\n", f->size_bytes, f->reason);
+    }
+}
+
+void
+log_trial_put_json(const struct log_trial *trial,
+                   struct json_writer *w,
+                   const char *key)
+{
+    json_array_begin(w, key);
+    for (size_t i = 0; i < trial->failure_count; i++) {
+        const struct failed_record *f = &trial->failures[i];
+        json_object_begin(w, NULL);
+        json_put_u64(w, "index", f->index);
+        json_put_u64(w, "term", f->term);
+        json_put_u64(w, "record", f->position);
+        json_put_string(w, "type", f->type);
+        if (f->queue[0] != '\0')
+            json_put_string(w, "queue", f->queue);
+        if (f->id[0] != '\0')
+            json_put_string(w, "id", f->id);
+        json_put_u64(w, "size_bytes", f->size_bytes);
+        json_put_string(w, "reason", f->reason);
+        json_object_end(w);
+    }
+    json_array_end(w);
+}
