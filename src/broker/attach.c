@@ -183,3 +183,36 @@ broker_close_origin(struct broker *b, uint16_t origin)
         }
     }
 }
+
+void
+broker_pause_origin(struct broker *b, uint16_t origin, bool is_paused)
+{
+    origin_set_paused(b, origin, is_paused);
+    LIST_FOREACH (in_state, &b->state->queues) {
+        struct part *part = part_of(CONTAINER_OF(in_state, struct queue, in_state));
+        polls_pause_origin(part, origin, is_paused);
+        LIST_FOREACH (node, &part->clients) {
+            struct client *c = CONTAINER_OF(node, struct client, in_part);
+            if (c->origin != origin)
+                continue;
+            c->is_paused = is_paused;
+            if (c->seat != NULL)
+                seat_update(b, c->seat);
+        }
+        if (!is_paused && part_is_wanted(part))
+            dispatch_soon(b, part);
+    }
+}
+
+/* A WebSocket session is left alone, because it may have received the same message on an earlier
+ * connection. */
+void
+broker_mark_undelivered(struct broker *b, const struct delivery *d)
+{
+    const struct client *c = client_find(b, d->parcel.origin, d->parcel.conn);
+    if (c == NULL || !c->is_link || c->seat == NULL || d->is_taken)
+        return;
+    struct message *m = queue_message(c->part->queue, &d->id);
+    if (m != NULL && m->place == PLACE_HELD && m->holder == c->seat->session)
+        m->is_unseen = true;
+}

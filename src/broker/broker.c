@@ -441,6 +441,10 @@ broker_handle(struct broker *b, struct parcel *parcel)
         parcel_free(parcel);
         return;
     }
+    if (call_is_release(parcel)) {
+        call_release(b, CONTAINER_OF(parcel, struct call, parcel));
+        return;
+    }
     b->assigns_left++;
     if (parcel->origin == 0 || !parcel_is_asked(parcel->kind)) {
         handle(b, parcel);

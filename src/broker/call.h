@@ -18,6 +18,9 @@ struct poll;
 
 /* Takes the call. */
 void call_handle(struct broker *b, struct call *call);
+/* Requeues the messages of a CALL_UNDELIVERED request at their old positions, without counting
+ * the delivery. Ignores leases that have ended. Takes ownership of call and sends no reply. */
+void call_release(struct broker *b, struct call *call);
 
 /* --- For the files of its kinds: each takes the call and answers it, now or later --- */
 
@@ -45,6 +48,9 @@ void poll_end(struct broker *b, struct poll *poll);
 /* Whoever asked has gone. */
 void poll_forget(struct broker *b, const struct parcel *closed);
 void polls_forget_origin(struct broker *b, struct part *part, uint16_t origin);
+/* Excludes the origin's polls from deliveries, or includes them again. Their timers keep
+ * running. The caller dispatches. */
+void polls_pause_origin(struct part *part, uint16_t origin, bool is_paused);
 /* The queue goes: answers them all. */
 void polls_refuse(struct broker *b, struct part *part, unsigned code);
 /* The term ends: forgets them all. */

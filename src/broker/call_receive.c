@@ -1,6 +1,7 @@
 /* Receiving: messages with a lease each, and seeing them without one. Who finds none may
  * wait: such a call is a poll, and stands in its queue's line until there is a message,
- * its time is up, or whoever asked has gone. */
+ * its time is up, or whoever asked has gone. While a poll's origin is paused, the poll waits in
+ * a second list that dispatch ignores. */
 #include "broker/call.h"
 
 #include "base/mem.h"
@@ -13,6 +14,10 @@
 
 #include <assert.h>
 #include <string.h>
+
+/* The first requests of a node that has just come back arrive while it is still paused. A short
+ * poll waits this long for the pause to end, instead of reporting an empty queue. */
+#define PAUSED_WAIT_SECS 1
 
 struct poll {
     struct map_node in_polls; /* by whose it is */
@@ -145,7 +150,9 @@ poll_begin(struct broker *b, struct part *part, struct call *call, uint64_t secs
     poll->timer.kind = TIMER_POLL;
     poll->timer.owner = poll;
     map_insert(&b->polls, &poll->in_polls, map_hash_u64(call->parcel.conn));
-    list_push_back(&part->polls, &poll->in_part);
+    list_push_back(origin_is_paused(b, call->parcel.origin) ? &part->paused_polls
+                                                            : &part->polls,
+                   &poll->in_part);
     part->poll_count++;
     timer_set(b, &poll->timer, b->clock.time_ms + 1000 * secs);
 }
@@ -163,10 +170,13 @@ poll_take(struct broker *b, struct poll *poll)
     return call;
 }
 
+/* Returns a paused poll only if there is no other. */
 static struct poll *
 first_poll(const struct part *part)
 {
     struct list_node *node = list_first(&part->polls);
+    if (node == NULL)
+        node = list_first(&part->paused_polls);
     return node == NULL ? NULL : CONTAINER_OF(node, struct poll, in_part);
 }
 
@@ -194,10 +204,26 @@ poll_forget(struct broker *b, const struct parcel *closed)
         parcel_free(&poll_take(b, poll_of(node))->parcel);
 }
 
+/* Resumed polls go to the front, because they have missed their turns. */
+void
+polls_pause_origin(struct part *part, uint16_t origin, bool is_paused)
+{
+    struct list *from = is_paused ? &part->polls : &part->paused_polls;
+    struct list_node *before =
+        is_paused ? &part->paused_polls.head : part->polls.head.next;
+    LIST_FOREACH_SAFE (node, from) {
+        if (CONTAINER_OF(node, struct poll, in_part)->call->parcel.origin != origin)
+            continue;
+        list_remove(node);
+        list_insert_before(before, node);
+    }
+}
+
 void
 polls_forget_origin(struct broker *b, struct part *part, uint16_t origin)
 {
-    LIST_FOREACH_SAFE (node, &part->polls) {
+    polls_pause_origin(part, origin, true);
+    LIST_FOREACH_SAFE (node, &part->paused_polls) {
         struct poll *poll = CONTAINER_OF(node, struct poll, in_part);
         if (poll->call->parcel.origin == origin)
             parcel_free(&poll_take(b, poll)->parcel);
@@ -240,8 +266,11 @@ call_receive(struct broker *b, struct part *part, struct call *call)
     if (wait_secs > LIMIT_WAIT_SECS)
         wait_secs = LIMIT_WAIT_SECS;
     call_catch_up(b, part);
-    if (!expiry_is_due(b, part) && has_any(b, q, call))
+    bool has_messages = !expiry_is_due(b, part) && has_any(b, q, call);
+    if (has_messages && !origin_is_paused(b, call->parcel.origin))
         serve(b, q, call);
+    else if (has_messages && wait_secs == 0)
+        poll_begin(b, part, call, PAUSED_WAIT_SECS);
     else if (wait_secs == 0)
         call_answer(b, call, batch_read_tag(b));
     else

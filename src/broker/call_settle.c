@@ -78,3 +78,17 @@ call_settle(struct broker *b, struct part *part, struct call *call)
     call_answer(b, call, tag);
     dispatch(b, part);
 }
+
+void
+call_release(struct broker *b, struct call *call)
+{
+    const struct queue *q =
+        state_queue_by_name(b->state, slice_of(call->queue, call->queue_size));
+    for (unsigned i = 0; q != NULL && i < call->entries; i++) {
+        struct message *m = queue_message(q, &call->handles[i].id);
+        if (m != NULL && m->place == PLACE_LEASED &&
+            m->given.lease == call->handles[i].lease)
+            (void)return_to_place(b, m); /* this also schedules a dispatch */
+    }
+    parcel_free(&call->parcel);
+}

@@ -135,8 +135,8 @@ wants_more(const struct seat *seat)
 bool
 seat_has_room(const struct seat *seat)
 {
-    return seat->client != NULL && seat->next_emit == NULL && wants_more(seat) &&
-           may_emit(seat->client);
+    return seat->client != NULL && !seat->client->is_paused &&
+           seat->next_emit == NULL && wants_more(seat) && may_emit(seat->client);
 }
 
 /* The rest of its credit is void. */

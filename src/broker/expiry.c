@@ -207,7 +207,7 @@ expiry_delete_unused(struct broker *b, struct part *part)
     if (q->topic != NULL || q->subscription != NULL)
         return false; /* they may have the setting from holdfast.conf */
     if (q->counts.messages > 0 || q->line.count > 0 || !list_is_empty(&part->clients) ||
-        !list_is_empty(&part->polls))
+        part->poll_count > 0)
         part->used_ms = b->clock.time_ms;
     return part->used_ms < before_ms(b, q, SETTING_DELETE_UNUSED_SECS) &&
            !queue_is_dead_target(b->state, q) &&

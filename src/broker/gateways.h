@@ -18,6 +18,15 @@ uint16_t broker_open_origin(struct broker *b, uint64_t gateway);
 /* All its clients have gone, without a word of how much they had got. Effects for them may
  * still come out. The end of a term closes all origins. */
 void broker_close_origin(struct broker *b, uint16_t origin);
+/* Stops or resumes new deliveries to the consumers and long polls of an open origin.
+ *
+ * They keep their positions and the messages that they have, and their requests are still
+ * handled. Copy subscribers are not paused, because a copy cannot go to another consumer
+ * instead. Takes time proportional to the number of clients and polls. */
+void broker_pause_origin(struct broker *b, uint16_t origin, bool is_paused);
+/* Reports a delivery that never left this node, just before its origin is closed. If it was for
+ * an AMQP link, the message is requeued without counting as delivered. d is borrowed. */
+void broker_mark_undelivered(struct broker *b, const struct delivery *d);
 
 /* A client of the term before goes on; takes the parcel. It is sent what it has missed, or
  * PARCEL_CLOSE when its queue, its login or its session is not what it was. */

@@ -56,7 +56,8 @@ struct part {
     uint64_t used_ms;             /* when it last had a client, a call or a message */
     struct tree saved;            /* seats, by when their time is up */
     struct list polls;            /* in the order in which they came */
-    uint64_t poll_count;          /* of those */
+    struct list paused_polls;     /* polls whose origin is paused, in the same order */
+    uint64_t poll_count;          /* in both lists */
     bool is_polls_turn;           /* before those that have room */
     bool has_copied;              /* a message was published to its copy subscribers */
     struct purge *purge;          /* or NULL */
@@ -134,6 +135,7 @@ struct client {
     enum queue_type type;
     enum login_role role;
     bool is_link;
+    bool is_paused; /* a copy of its origin's flag */
 };
 
 struct broker {

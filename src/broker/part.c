@@ -59,6 +59,7 @@ part_new(struct broker *b, struct queue *q)
     list_init(&part->clients);
     list_init(&part->copy_subscribers);
     list_init(&part->polls);
+    list_init(&part->paused_polls);
     list_init(&part->draining);
     part->used_ms = b->clock.time_ms;
     tree_init(&part->room, compare_room);

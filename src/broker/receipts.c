@@ -48,6 +48,19 @@ broker_open_origin(struct broker *b, uint64_t gateway)
     return o->number;
 }
 
+bool
+origin_is_paused(struct broker *b, uint16_t origin)
+{
+    const struct origin *o = origin == 0 ? NULL : find_origin(b, origin);
+    return o != NULL && o->is_paused;
+}
+
+void
+origin_set_paused(struct broker *b, uint16_t origin, bool is_paused)
+{
+    find_origin(b, origin)->is_paused = is_paused;
+}
+
 static void
 add_record(struct broker *b, uint64_t gateway, const struct bytes *items)
 {

@@ -32,7 +32,13 @@ struct origin {
     uint64_t gateway;
     struct bytes receipts; /* of the open batch */
     uint64_t last_conn;    /* in those */
+    bool is_paused;        /* see broker_pause_origin() */
 };
+
+/* Returns true if the origin is open and deliveries to it are paused. */
+bool origin_is_paused(struct broker *b, uint16_t origin);
+/* Sets that flag for an open origin. Its clients and polls are the caller's responsibility. */
+void origin_set_paused(struct broker *b, uint16_t origin, bool is_paused);
 
 /* Gives what to pass to receipts_end(): one request may answer others on its way. */
 struct deciding

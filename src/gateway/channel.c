@@ -153,6 +153,8 @@ write_items(struct channel *ch, bool is_up)
         (is_up ? item_put_up : item_put_down)(&ch->writer, parcel);
         ch->unsent = ch->unsent->next;
     }
+    if (ch->sent > ch->sent_max)
+        ch->sent_max = ch->sent;
     add_mark(ch, ch->frame.size);
 }
 
@@ -187,6 +189,8 @@ spoken_so_far(struct channel *ch, uint64_t spoken)
 static void
 send_frame(struct channel *ch, struct gateway_head head)
 {
+    head.clock_ms = ch->sent_ms;
+    head.echo_ms = ch->peer_clock_ms;
     head.round = ch->round;
     head.first = ch->sent;
     if (may_send(ch))
@@ -213,6 +217,7 @@ channel_flush(struct channel *ch, const struct gateway_head *head, uint64_t now_
 {
     if (now_ms < channel_deadline(ch))
         return;
+    ch->sent_ms = now_ms;
     ch->writer.out = &ch->frame;
     ch->writer.names_bodies = now_ms >= ch->bodies_until_ms;
     do
@@ -220,7 +225,6 @@ channel_flush(struct channel *ch, const struct gateway_head *head, uint64_t now_
     while (may_send(ch));
     ch->is_due = false;
     ch->untold_bytes = ch->untold_frames = 0;
-    ch->sent_ms = now_ms;
 }
 
 uint64_t
@@ -229,7 +233,28 @@ channel_deadline(const struct channel *ch)
     return ch->is_due || may_send(ch) ? 0 : ch->sent_ms + ch->beat_ms;
 }
 
+struct list_node *
+channel_first_unsent(struct channel *ch)
+{
+    struct list_node *node = ch->unsent;
+    for (uint64_t number = ch->sent; number < ch->sent_max; number++)
+        node = node->next;
+    return node;
+}
+
 /* --- Receiving --- */
+
+void
+channel_record_heartbeat(struct channel *ch,
+                         const struct gateway_head *head,
+                         uint64_t now_ms)
+{
+    uint64_t echo_ms = head->echo_ms < now_ms ? head->echo_ms : now_ms;
+    if (head->clock_ms > ch->peer_clock_ms)
+        ch->peer_clock_ms = head->clock_ms;
+    if (echo_ms > ch->confirmed_ms)
+        ch->confirmed_ms = echo_ms;
+}
 
 static void
 ask_again(struct channel *ch, uint64_t round)
@@ -295,6 +320,7 @@ channel_receive(struct channel *ch,
     if (head->taken > ch->put || head->again_from > ch->put ||
         head->offset + payload.size > head->total_bytes)
         return ST_INVALID;
+    channel_record_heartbeat(ch, head, now_ms);
     note_taken(ch, head->taken);
     if (head->again == ch->round + 1) {
         go_back(ch, head->again_from);

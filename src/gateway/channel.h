@@ -10,7 +10,11 @@
  * which there is one each beat; who finds a gap asks for the rest again, and the sender goes
  * back and begins a new round. Each gap is answered once, for the question names its round.
  * At most LIMIT_CHANNEL_BYTES and one frame are sent and not taken: that bounds what waits at
- * the other end, and what a frame of Raft waits for. Pure. */
+ * the other end, and what a frame of Raft waits for.
+ *
+ * Every frame is also a heartbeat. It carries the sender's clock and echoes the other end's, so
+ * each end knows when the link last worked in both directions (confirmed_ms). A clock value is
+ * only ever compared with the clock that it came from. Pure. */
 #ifndef HF_GATEWAY_CHANNEL_H
 #define HF_GATEWAY_CHANNEL_H
 
@@ -32,11 +36,14 @@ struct channel {
     uint64_t peer;
     uint64_t beat_ms;
     uint64_t sent_ms;
-    bool is_due; /* a frame is to leave, with items or without */
+    bool is_due;            /* a frame is to leave, with items or without */
+    uint64_t peer_clock_ms; /* the highest clock_ms received, which is echoed */
+    uint64_t confirmed_ms;  /* when this end sent the newest frame that was echoed */
 
     struct list parcels;      /* from acked to put, by parcel.in_queue */
     struct list_node *unsent; /* that of number sent, or the list's head */
     uint64_t acked, sent, put;
+    uint64_t sent_max; /* items from this number on were never sent, in any round */
     uint64_t round;
     struct {
         uint64_t end; /* the item after a frame */
@@ -83,7 +90,14 @@ struct parcel *channel_pop(struct channel *ch);
 void
 channel_flush(struct channel *ch, const struct gateway_head *head, uint64_t now_ms);
 uint64_t channel_deadline(const struct channel *ch);
+/* Returns the oldest parcel that was never sent, or the list head of ch->parcels if there is
+ * none. No later parcel in that list was sent either, and the caller may still change them. */
+struct list_node *channel_first_unsent(struct channel *ch);
 
+/* Records the heartbeat of a frame from the other end. channel_receive() calls this itself. */
+void channel_record_heartbeat(struct channel *ch,
+                              const struct gateway_head *head,
+                              uint64_t now_ms);
 /* frame is borrowed. ST_INVALID: no channel says that. */
 enum status channel_receive(struct channel *ch,
                             const struct gateway_head *head,

@@ -9,9 +9,9 @@ static void
 code_head(struct codec *c, struct gateway_head *h)
 {
     uint64_t *const numbers[] = {
-        &h->reign,   &h->serial, &h->round,  &h->first,      &h->count,
-        &h->offset,  &h->taken,  &h->again,  &h->again_from, &h->attaches,
-        &h->applied, &h->term,   &h->commit, &h->spoken,     &h->awaited,
+        &h->reign,  &h->serial, &h->round,      &h->first,    &h->count,   &h->offset,
+        &h->taken,  &h->again,  &h->again_from, &h->attaches, &h->applied, &h->term,
+        &h->commit, &h->spoken, &h->awaited,    &h->clock_ms, &h->echo_ms,
     };
     CODE_UP_TO(c, h->type, GATEWAY_USAGE);
     CODE(c, h->nonce);

@@ -39,6 +39,10 @@ struct gateway_head {
     uint64_t serial; /* of the channel, in that reign */
     uint64_t nonce;  /* HELLO, and the WELCOME that answers it; UP: the gateway's id */
 
+    /* HELLO, WELCOME, UP and DOWN: the heartbeat (gateway/channel.h) */
+    uint64_t clock_ms; /* the sender's monotonic clock */
+    uint64_t echo_ms;  /* the highest clock_ms that the sender has received */
+
     /* UP and DOWN (gateway/channel.h) */
     uint64_t round; /* how often the sender has gone back */
     uint64_t first; /* number of the first item */

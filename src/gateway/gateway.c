@@ -13,6 +13,14 @@
 #define LACKING_PART 20 /* a delivery waits so long for this node's log */
 #define BEHIND_PART  2  /* and new clients for a change of queues */
 
+/* The node takes no new clients if no heartbeat that it sent within this time was echoed. A healthy
+ * round trip takes two heartbeat intervals at most, which is 0.4 election timeouts. */
+static uint64_t
+echo_timeout_ms(const struct gateway *g)
+{
+    return g->options.election_ms * 3 / 2;
+}
+
 static void
 open_channel(struct gateway *g)
 {
@@ -166,7 +174,8 @@ watch_service(struct gateway *g, struct gateway_view view, uint64_t now_ms)
 {
     uint64_t election_ms = g->options.election_ms;
     bool is_answered = g->serial != 0 && view.leader == g->leader &&
-                       now_ms < g->heard_ms + 2 * election_ms;
+                       now_ms < g->channel.confirmed_ms + echo_timeout_ms(g);
+    g->status.is_unanswered = !view.is_leading && !is_answered;
     if (is_answered && g->state->applied >= g->awaited)
         g->current_ms = now_ms;
     bool is_current =
@@ -247,8 +256,10 @@ gateway_flush(struct gateway *g, uint64_t now_ms, struct mail_chain *out)
     if (g->serial != 0) {
         send_up(g, now_ms);
     } else if (wants_welcome(g) && now_ms >= hello_due_ms(g)) {
-        const struct gateway_head hello = {
-            .type = GATEWAY_HELLO, .reign = g->reign, .nonce = g->nonce};
+        const struct gateway_head hello = {.type = GATEWAY_HELLO,
+                                           .reign = g->reign,
+                                           .nonce = g->nonce,
+                                           .clock_ms = now_ms};
         gateway_frame_send(&g->options.sender, g->leader, &hello, NULL);
         g->hello_ms = now_ms;
     }
@@ -282,6 +293,7 @@ gateway_receive(struct gateway *g,
     if (head->type == GATEWAY_WELCOME && g->serial == 0 && head->nonce == g->nonce) {
         g->serial = head->serial;
         g->awaited = head->awaited;
+        channel_record_heartbeat(&g->channel, head, now_ms);
     }
     if (head->serial != g->serial || g->serial == 0)
         return ST_OK;
@@ -289,7 +301,6 @@ gateway_receive(struct gateway *g,
         cut_all(g, "the leader has given this node up");
         return ST_OK;
     }
-    g->heard_ms = now_ms;
     if (head->awaited > g->awaited)
         g->awaited = head->awaited;
     return head->type == GATEWAY_DOWN

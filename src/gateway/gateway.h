@@ -97,6 +97,7 @@ void gateway_spoken(struct gateway *g, uint64_t index);
 
 struct gateway_status {
     bool takes_clients;  /* a leader answers, and the node knows its queues and keys */
+    bool is_unanswered;  /* no leader has echoed a recent heartbeat of this follower */
     uint64_t clients;    /* logged in, or with a call under way */
     uint64_t unanswered; /* requests and calls */
     uint64_t attached_total;  /* clients that went on under another leader */

@@ -149,6 +149,10 @@ note_signal(struct guest *guest, const struct signal *signal)
 void
 gateway_handle(struct gateway *g, struct parcel *parcel)
 {
+    if (call_is_release(parcel)) { /* it has no client and gets no reply */
+        channel_put(&g->channel, parcel);
+        return;
+    }
     struct guest *guest = guest_find(g, parcel->conn);
     bool is_first =
         guest == NULL && (parcel->kind == PARCEL_LOGIN || parcel->kind == PARCEL_CALL);
@@ -428,6 +432,27 @@ guest_read_news(struct gateway *g,
     return item_get_news(&g->reader, item, ret_parcel);
 }
 
+/* Removes messages from a logged RECEIVE reply if their leases have ended. The old leader may have
+ * released them because it never sent this reply, and another consumer may have them now. */
+static void
+drop_ended_leases(const struct queue *q, struct call *call)
+{
+    uint32_t count = 0;
+    if (call->verb != CALL_RECEIVE)
+        return;
+    for (uint32_t i = 0; i < call->message_count; i++) {
+        const struct call_handle *handle = &call->messages[i].handle;
+        const struct message *m = q == NULL ? NULL : queue_message(q, &handle->id);
+        bool is_leased =
+            m != NULL && m->place == PLACE_LEASED && m->given.lease == handle->lease;
+        if (is_leased || handle->lease == 0) /* a browsed message has no lease */
+            call->messages[count++] = call->messages[i];
+        else
+            blob_put(call->messages[i].body);
+    }
+    call->message_count = count;
+}
+
 enum status
 guest_take_item(struct gateway *g,
                 struct guest *guest,
@@ -445,7 +470,7 @@ guest_take_item(struct gateway *g,
         guest == NULL ? NULL : guest_find_asked(guest, item_number(item));
     if (asked == NULL)
         return ST_OK;
-    const struct call *call = (const struct call *)(void *)asked;
+    struct call *call = (struct call *)(void *)asked;
     if (asked->kind == PARCEL_CALL)
         g->queue =
             state_queue_by_name(g->state, slice_of(call->queue, call->queue_size));
@@ -456,6 +481,8 @@ guest_take_item(struct gateway *g,
         parcel_clear_answer(asked); /* the next leader may be sent a copy of it */
         return st;
     }
+    if (is_final && asked->kind == PARCEL_CALL)
+        drop_ended_leases(g->queue, call);
     answer(g, guest, asked, asked);
     return ST_OK;
 }

@@ -16,6 +16,7 @@ hub_new(const struct hub_options *options)
 {
     struct hub *h = mem_calloc(1, sizeof *h);
     h->options = *options;
+    list_init(&h->releases);
     return h;
 }
 
@@ -102,7 +103,7 @@ close_channel(struct spoke *s)
         channel_fini(&s->channel);
     bytes_fini(&s->probed);
     s->origin = 0;
-    s->is_over = s->is_near = s->is_awaited = false;
+    s->is_over = s->is_near = s->is_awaited = s->is_paused = false;
 }
 
 void
@@ -120,6 +121,8 @@ hub_end(struct hub *h)
         else
             parcel_free(parcel);
     }
+    for (struct list_node *node; (node = list_pop_front(&h->releases)) != NULL;)
+        parcel_free(CONTAINER_OF(node, struct parcel, in_queue));
     h->held = (struct mail_chain){NULL, NULL};
     h->held_until_ms = 0;
     h->own_origin = 0;
@@ -155,13 +158,39 @@ hub_peer_down(struct hub *h, uint64_t peer, bool was_refused, uint64_t now_ms)
 }
 
 static void
+log_peer(const struct hub *h,
+         const struct spoke *s,
+         const char *event,
+         const char *consequence)
+{
+    char fields[120];
+    (void)snprintf(fields, sizeof fields, "peer=%llu consequence=\"%s\"",
+                   (unsigned long long)s->peer, consequence);
+    h->options.sender.event_cb(h->options.sender.ctx, event, fields);
+}
+
+/* Takes back the messages in parcels that never left this node. A frame that was sent is never
+ * taken back, because a stopped node still delivers it when it continues. A delivery to a consumer
+ * is numbered, and can only be taken back if the channel is closing. */
+static void
+revoke_unsent(struct hub *h, struct spoke *s, bool is_closing)
+{
+    for (struct list_node *node = channel_first_unsent(&s->channel);
+         node != &s->channel.parcels.head; node = node->next) {
+        struct parcel *parcel = CONTAINER_OF(node, struct parcel, in_queue);
+        if (parcel->kind != PARCEL_DELIVERY)
+            hub_revoke_reply(h, parcel);
+        else if (is_closing)
+            broker_mark_undelivered(h->options.broker,
+                                    CONTAINER_OF(parcel, struct delivery, parcel));
+    }
+}
+
+static void
 give_up(struct hub *h, struct spoke *s)
 {
-    char fields[100];
-    (void)snprintf(fields, sizeof fields,
-                   "peer=%llu consequence=\"its clients have ended\"",
-                   (unsigned long long)s->peer);
-    h->options.sender.event_cb(h->options.sender.ctx, "gateway.gone", fields);
+    log_peer(h, s, "gateway.gone", "its clients have ended");
+    revoke_unsent(h, s, true);
     broker_close_origin(h->options.broker, s->origin);
     close_channel(s);
 }
@@ -173,7 +202,7 @@ open_channel(struct hub *h, struct spoke *s, const struct gateway_head *head)
     s->gateway = head->nonce;
     s->origin = broker_open_origin(h->options.broker, s->gateway);
     s->attaches = head->attaches;
-    s->applied = 0;
+    s->applied = s->grace_ms = 0;
     s->keeps_up = false;
     channel_init(&s->channel, &h->options.sender, s->peer,
                  channel_beat_ms(h->options.election_ms));
@@ -211,7 +240,9 @@ hub_receive(struct hub *h,
         send_bare(h, peer,
                   (struct gateway_head){.type = GATEWAY_WELCOME,
                                         .serial = ++h->last_serial,
-                                        .nonce = head->nonce});
+                                        .nonce = head->nonce,
+                                        .clock_ms = now_ms,
+                                        .echo_ms = head->clock_ms});
         return ST_OK;
     }
     if (head->serial > s->serial && s->origin != 0) {
@@ -248,6 +279,30 @@ is_silent(const struct spoke *s, uint64_t now_ms)
 {
     return now_ms >= s->heard_ms + LIMIT_STAY_MS ||
            (s->doubt_ms != 0 && now_ms >= s->doubt_ms + LIMIT_PROBE_MS);
+}
+
+static bool
+is_responsive(const struct hub *h, const struct spoke *s, uint64_t now_ms)
+{
+    uint64_t since_ms =
+        s->channel.confirmed_ms > s->grace_ms ? s->channel.confirmed_ms : s->grace_ms;
+    return s->doubt_ms == 0 && now_ms < since_ms + h->options.election_ms;
+}
+
+/* Pauses deliveries to a node that has missed its heartbeats, and resumes them when it is back. */
+static void
+update_pause(struct hub *h, struct spoke *s, uint64_t now_ms)
+{
+    if (s->is_paused != is_responsive(h, s, now_ms))
+        return;
+    s->is_paused = !s->is_paused;
+    broker_pause_origin(h->options.broker, s->origin, s->is_paused);
+    if (s->is_paused) {
+        log_peer(h, s, "gateway.paused", "its consumers get no new messages");
+        revoke_unsent(h, s, false);
+    } else {
+        log_peer(h, s, "gateway.resumed", "its consumers get messages again");
+    }
 }
 
 /* They want their sessions elsewhere, and their node is silent. Its other clients may wait. */
@@ -295,9 +350,12 @@ hub_turn(struct hub *h, uint64_t now_ms)
         if (s->origin != 0 && was_stopped) {
             s->heard_ms = s->probed_ms = now_ms;
             s->doubt_ms = s->doubt_ms != 0 ? now_ms : 0;
+            s->grace_ms = s->is_paused ? 0 : now_ms;
         }
         if (s->origin != 0 && (s->is_over || is_silent(s, now_ms)))
             give_up(h, s);
+        if (s->origin != 0)
+            update_pause(h, s, now_ms);
         if (s->probed.size > 0 && now_ms >= s->probed_ms + LIMIT_PROBE_MS)
             end_probed(h, s);
     }
@@ -334,6 +392,12 @@ has_request(const struct hub *h, const struct spoke *s)
 bool
 hub_take_other(struct hub *h)
 {
+    struct list_node *release = list_pop_front(&h->releases);
+    if (release != NULL) {
+        broker_handle(h->options.broker,
+                      CONTAINER_OF(release, struct parcel, in_queue));
+        return true;
+    }
     for (size_t i = 0; !has_request(h, &h->spokes[h->turn]); i++) {
         if (i == LIMIT_PEERS)
             return false;
@@ -361,5 +425,6 @@ hub_has_requests(const struct hub *h)
     EACH_SPOKE (s, h)
         if (has_request(h, s) || s->is_over)
             return true;
-    return gateway_has_next(h->options.own, h->is_gathering);
+    return !list_is_empty(&h->releases) ||
+           gateway_has_next(h->options.own, h->is_gathering);
 }

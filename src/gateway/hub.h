@@ -9,6 +9,10 @@
  *  - Nobody is told of a change of queues, logins, settings or keys before the nodes that keep
  *    up have applied it, for their doors decide by it.
  *
+ * A gateway is paused when its link goes down, or when it has echoed no heartbeat of the last
+ * election timeout (channel.h). Its clients stay, but the broker gives them no new messages, and
+ * the messages in RECEIVE replies that were not sent yet are released. The next echo resumes it.
+ *
  * A gateway is given up, and its clients end as if their connections had, when its process is
  * gone, or it is silent: for LIMIT_STAY_MS, or for LIMIT_PROBE_MS after its link went down. A
  * client of a silent one that wants its session elsewhere ends after LIMIT_PROBE_MS.

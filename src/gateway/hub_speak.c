@@ -1,6 +1,8 @@
 /* Hub: what the broker lets out, on its way to the gateways. */
 #include "gateway/spoke.h"
 
+#include "parcel/call.h"
+
 #define SPREAD_PART                                                                    \
     2 /* of the election timeout: a change of queues is held so long at most */
 
@@ -10,6 +12,16 @@ note_probe(const struct hub *h, struct spoke *s, uint64_t conn)
     if (s->probed.size == 0)
         s->probed_ms = h->turn_ms;
     bytes_put_u64(&s->probed, conn); /* bound: the logins of LIMIT_PROBE_MS */
+}
+
+void
+hub_revoke_reply(struct hub *h, struct parcel *parcel)
+{
+    struct call *release = call_new_release(parcel);
+    if (release == NULL)
+        return;
+    list_push_back(&h->releases, &release->parcel.in_queue);
+    call_clear_answer(CONTAINER_OF(parcel, struct call, parcel));
 }
 
 void
@@ -24,9 +36,12 @@ hub_give(struct hub *h, struct parcel *parcel)
             continue;
         if (parcel->kind == PARCEL_PROBE)
             note_probe(h, s, parcel->conn);
+        if (s->is_paused) /* the reply was waiting for its commit */
+            hub_revoke_reply(h, parcel);
         channel_put(&s->channel, parcel);
         return;
     }
+    hub_revoke_reply(h, parcel);
     parcel_free(parcel);
 }
 

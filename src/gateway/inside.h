@@ -49,7 +49,6 @@ struct gateway {
     uint64_t nonce;  /* of its HELLO */
     uint64_t serial; /* 0: it is not welcomed yet */
     uint64_t hello_ms;
-    uint64_t heard_ms;
     uint64_t served_ms;  /* when a leader was last known to answer */
     bool has_given_up;   /* and that is too long ago */
     uint64_t awaited;    /* as in struct gateway_head */

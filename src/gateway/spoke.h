@@ -15,9 +15,11 @@ struct spoke {
     bool is_awaited; /* and sessions do */
     uint64_t serial; /* of its last channel */
     /* While that is open: */
-    uint16_t origin; /* else 0 */
-    bool is_over;    /* it is to be given up as soon as the broker takes events */
-    bool keeps_up;   /* with changes of queues */
+    uint16_t origin;   /* else 0 */
+    bool is_over;      /* it is to be given up as soon as the broker takes events */
+    bool is_paused;    /* it has missed its heartbeats and gets no new deliveries */
+    uint64_t grace_ms; /* heartbeats before this time do not count as missed */
+    bool keeps_up;     /* with changes of queues */
     uint64_t gateway;
     uint64_t attaches;
     uint64_t applied;
@@ -54,7 +56,12 @@ struct hub {
     struct saying held_to;
     struct saying spoken;
     uint64_t committed;
+    struct list releases; /* call_new_release() requests that wait for the broker */
 };
+
+/* If the parcel is a reply with leased messages, makes it an empty reply and queues their release.
+ * The parcel is borrowed, and must never have been sent. */
+void hub_revoke_reply(struct hub *h, struct parcel *parcel);
 
 #define EACH_SPOKE(s, h)                                                               \
     for (__typeof__(&(h)->spokes[0]) s = (h)->spokes; s < (h)->spokes + LIMIT_PEERS;   \

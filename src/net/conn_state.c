@@ -30,6 +30,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "net/deliver.h"
 
 #include <assert.h>
 #include <openssl/err.h>
@@ -327,7 +328,12 @@ count_close(struct conn *c, enum ending ending)
 static void
 forget_backlog(struct conn *c)
 {
-    parcel_chain_free(&c->backlog.parcels);
+    for (struct mail *mail = c->backlog.parcels.first, *next; mail != NULL;
+         mail = next) {
+        next = mail->next;
+        deliver_discard(c->worker, CONTAINER_OF(mail, struct parcel, mail));
+    }
+    c->backlog.parcels = (struct mail_chain){NULL, NULL};
     c->backlog.output_bytes = c->backlog.memory_bytes = 0;
 }
 

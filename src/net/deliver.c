@@ -256,6 +256,15 @@ deliver_backlogs(struct worker *w)
 }
 
 void
+deliver_discard(struct worker *w, struct parcel *parcel)
+{
+    struct call *release = call_new_release(parcel);
+    if (release != NULL)
+        worker_send(w, &release->parcel);
+    parcel_free(parcel);
+}
+
+void
 deliver_parcels(struct worker *w, struct mail *mail)
 {
     while (mail != NULL) {
@@ -267,7 +276,7 @@ deliver_parcels(struct worker *w, struct mail *mail)
             c = find(w, parcel->conn);
         }
         if (c == NULL)
-            parcel_free(parcel);
+            deliver_discard(w, parcel);
         else if (must_wait(c, parcel))
             put_off(c, parcel);
         else

@@ -227,8 +227,11 @@ metrics_not_ready(const struct metrics *m)
         return "this node leads, and has not heard from a majority of late";
     if (log->role == RLOG_LEADER && !m->replica.is_serving)
         return "this node leads, and is about to serve";
+    if (log->role != RLOG_LEADER && m->replica.gateway.is_unanswered)
+        return "the leader does not acknowledge this node's heartbeats: check the "
+               "network "
+               "between them in both directions";
     if (log->role != RLOG_LEADER && !m->takes_clients)
-        return "the leader does not answer, or this node is behind with its log or its "
-               "requests";
+        return "this node is behind with its log or its requests";
     return NULL;
 }

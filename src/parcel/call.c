@@ -56,6 +56,35 @@ call_new(enum call_verb verb, uint64_t conn, struct slice queue, uint8_t entries
     return NULL;
 }
 
+struct call *
+call_new_release(const struct parcel *reply)
+{
+    if (reply->kind != PARCEL_CALL)
+        return NULL;
+    const struct call *receive = CONTAINER_OF(reply, const struct call, parcel);
+    if (receive->verb != CALL_RECEIVE || receive->message_count == 0 ||
+        receive->messages[0].handle.lease == 0) /* browsed messages have no leases */
+        return NULL;
+    struct call *release = call_new(CALL_EXTEND, reply->conn,
+                                    slice_of(receive->queue, receive->queue_size),
+                                    (uint8_t)receive->message_count);
+    if (release == NULL)
+        return NULL;
+    release->flags = CALL_UNDELIVERED;
+    for (uint32_t i = 0; i < receive->message_count; i++)
+        release->handles[i] = receive->messages[i].handle;
+    return release;
+}
+
+bool
+call_is_release(const struct parcel *parcel)
+{
+    if (parcel->kind != PARCEL_CALL)
+        return false;
+    const struct call *call = CONTAINER_OF(parcel, const struct call, parcel);
+    return call->verb == CALL_EXTEND && (call->flags & CALL_UNDELIVERED) != 0;
+}
+
 void
 call_set_actor(struct call *call, const struct access_key *key, enum actor_via via)
 {

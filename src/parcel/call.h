@@ -54,6 +54,9 @@ enum call_flag {
     CALL_IS_WHOLE = 1 << 2,
     /* RECEIVE, set by the core for who may only inspect: no leases, and void handles. */
     CALL_BROWSES = 1 << 3,
+    /* EXTEND, set only by call_new_release(): no client has seen these handles. The leases
+     * end, and do not count as deliveries. This is the only call that gets no reply. */
+    CALL_UNDELIVERED = 1 << 4,
 };
 
 struct call_handle {
@@ -186,6 +189,14 @@ struct call *call_new(enum call_verb verb,
                       uint64_t conn,
                       struct slice queue,
                       uint8_t entries) MUST_USE;
+/* Creates the request that releases the messages in a RECEIVE reply (CALL_UNDELIVERED). The
+ * caller must know that the reply has not reached its client, and must not send it afterwards.
+ *
+ * reply is borrowed and may be any parcel. Any thread. Returns NULL if reply contains no leased
+ * message, or if there is no memory. In the second case the leases run to their end. */
+struct call *call_new_release(const struct parcel *reply) MUST_USE;
+/* Returns true if call_new_release() has created the parcel. */
+bool call_is_release(const struct parcel *parcel);
 /* Says who has signed it. call may be NULL. */
 void
 call_set_actor(struct call *call, const struct access_key *key, enum actor_via via);

@@ -112,6 +112,12 @@ enum broken {
     BROKEN_TAKEN,
     BROKEN_MISSED,
     BROKEN_PASSED,
+
+    BROKEN_PAUSE, /* unresponsive followers: tests/sim/mutant.c describes these */
+    BROKEN_UNPAUSE,
+    BROKEN_ECHO_UP,
+    BROKEN_ECHO_DOWN,
+    BROKEN_REVOKE,
 };
 
 void mutant_choose(enum broken what);

@@ -3,12 +3,14 @@
  * changes them unseen. */
 #include "checker.h"
 
+#include "broker/inside.h"
 #include "links.h"
 #include "pull.h"
 #include "queue/leased.h"
 #include "queue/trail.h"
 #include "queue/waiting.h"
 #include "topics.h"
+#include "words.h"
 
 /* With more messages than that it would take too long to look at all. */
 #define LOOK_MOST 500
@@ -72,6 +74,8 @@ __wrap_message_assign(struct state *s,
         check_order(m, now_ms);
     if (m->fields.ttl_ms != 0 && now_ms >= m->fields.received_ms + LINKS_TTL_MS)
         sim_violation(world, "not-late: a message is given after its time to live");
+    if (seat_of(to) != NULL && seat_of(to)->client != NULL)
+        unresponsive_check_delivery(world, s, seat_of(to)->client->origin);
     __real_message_assign(s, m, to, now_ms);
 }
 

@@ -7,6 +7,7 @@
  *  gone           nor ever again when it was finished,
  *  key-order      where keys keep their order none is given while an earlier one lives,
  *  key-limit      where they have a limit (of one) none while another one is leased,
+ *  undelivered    a lease that is released as undelivered never reaches a client,
  *  no-loss        but as long as nobody has tried to finish it, it is there,
  *  sent-once      and only once, however often it was sent.
  *
@@ -30,8 +31,11 @@ struct pulled {
     uint32_t given;      /* times that it has left for somebody */
     uint32_t deliveries; /* as it said the last time */
     uint32_t lives;      /* times that this count began again */
-    bool is_tried;       /* a delete was sent */
-    bool is_gone;        /* and confirmed */
+    uint32_t lease; /* of the last delivery that was judged; 0 after it was revoked */
+    uint64_t passed_leases;   /* bit n: a client was sent lease n */
+    uint64_t released_leases; /* bit n: lease n was released as undelivered */
+    bool is_tried;            /* a delete was sent */
+    bool is_gone;             /* and confirmed */
 };
 
 struct pulls {
@@ -109,7 +113,9 @@ by_body(const struct sim *s, const struct blob *body)
     if (body->size == 11 + PULL_KEY_BYTES)
         memcpy(text, body->data, 11);
     uint64_t key = text[0] == 'p' ? strtoull(text + 1, NULL, 10) : 0;
-    return key == 0 || key > s->pulls->count ? NULL : &s->pulls->all[key - 1];
+    return key == 0 || s->pulls == NULL || key > s->pulls->count
+               ? NULL
+               : &s->pulls->all[key - 1];
 }
 
 static struct pulled *
@@ -288,6 +294,7 @@ pull_told(struct sim *s, const struct sim_conn *conn, const struct call *call)
             continue;
         check_given(s, m, got, call->lease_secs);
         m->deliveries = got->deliveries;
+        m->lease = got->handle.lease;
         check_key(s, conn, m, got->until_ms - 1000 * call->lease_secs);
         m->given++;
         hold(s, m, got->until_ms);
@@ -297,6 +304,57 @@ pull_told(struct sim *s, const struct sim_conn *conn, const struct call *call)
         told_settle(s, c, call);
     for (uint32_t i = 0; i < call->run_count; i++)
         runs_told(s, c, &call->runs[i]);
+}
+
+/* Leases from 64 on are not tracked. */
+static uint64_t
+lease_bit(uint32_t lease)
+{
+    return lease < 64 ? UINT64_C(1) << lease : 0;
+}
+
+static void
+check_undelivered(struct sim *s, const struct pulled *m)
+{
+    if (s->options.mode == MODE_KILLS && (m->passed_leases & m->released_leases) != 0)
+        sim_violation(
+            s, "undelivered: p%llu is released as undelivered, and reaches a client",
+            (unsigned long long)key_of(s, m));
+}
+
+void
+pull_passed(struct sim *s, const struct call *reply)
+{
+    for (uint32_t i = 0; reply->verb == CALL_RECEIVE && i < reply->message_count; i++) {
+        struct pulled *m = by_body(s, reply->messages[i].body);
+        if (m == NULL)
+            continue;
+        m->passed_leases |= lease_bit(reply->messages[i].handle.lease);
+        check_undelivered(s, m);
+    }
+}
+
+void
+pull_released(struct sim *s, const struct message *released)
+{
+    struct pulled *m = by_body(s, released->body);
+    if (m == NULL)
+        return;
+    sim_say(s, "p%llu is released as undelivered", (unsigned long long)key_of(s, m));
+    m->released_leases |= lease_bit(released->given.lease);
+    check_undelivered(s, m);
+}
+
+void
+pull_revoked(struct sim *s, const struct call *reply)
+{
+    for (uint32_t i = 0; i < reply->message_count; i++) {
+        struct pulled *m = by_body(s, reply->messages[i].body);
+        if (m == NULL || m->lease != reply->messages[i].handle.lease)
+            continue;
+        m->until_ms = m->ready_ms = m->lease = 0;
+        m->deliveries--;
+    }
 }
 
 void

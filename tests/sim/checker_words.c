@@ -24,9 +24,11 @@ struct word {
     struct parcel *asked; /* a copy of the request or call, or NULL */
     struct bytes item;    /* with bodies; empty: it is not decided yet */
     struct uuid id;       /* of a delivery, or of the message that a call is given */
+    uint32_t lease;       /* of that message */
     struct op op;         /* that it was judged as the reply to; or number 0 */
     bool is_logged;
     bool is_fact;
+    bool is_revoked;
 };
 
 static struct word *
@@ -163,8 +165,10 @@ decide(struct sim *s, const struct broker *b, struct parcel *parcel)
     if (w == NULL)
         w = word_new(c, parcel);
     const struct call *call = (const struct call *)(const void *)parcel;
-    if (parcel->kind == PARCEL_CALL && call->message_count > 0)
+    if (parcel->kind == PARCEL_CALL && call->message_count > 0) {
         w->id = call->messages->handle.id;
+        w->lease = call->messages->handle.lease;
+    }
     if (w->item.size == 0)
         write_item(&w->item, parcel);
     return w;
@@ -292,18 +296,31 @@ words_judge_logged(struct sim *s, struct sim_node *n, uint64_t floor_ms)
 
 /* --- At the client's node --- */
 
-/* A receipt has no bodies: a message that has gone since is left out. */
+void
+words_revoked(struct sim *s, const struct parcel *reply)
+{
+    struct word *w =
+        find_numbered(sim_conn_find(s, reply->conn), reply->kind, reply->number);
+    if (w != NULL)
+        w->is_revoked = true;
+}
+
+/* A reply omits a message that the leader has revoked. A reply from the log also omits a message
+ * that is deleted or whose lease has ended. */
 static bool
 lacks_gone_message(struct sim *s, const struct word *w, const struct parcel *parcel)
 {
     const struct call *call = (const struct call *)(const void *)parcel;
     const struct sim_node *n = &s->nodes[w->conn->node];
-    if (!n->is_recovering || parcel->kind != PARCEL_CALL ||
-        call->verb != CALL_RECEIVE || call->code != 0 || call->message_count > 0)
+    if (parcel->kind != PARCEL_CALL || call->verb != CALL_RECEIVE || call->code != 0 ||
+        call->message_count > 0)
         return false;
     const struct queue *q = state_queue_by_name(
         replica_state(n->replica), slice_of(call->queue, call->queue_size));
-    return q == NULL || queue_message(q, &w->id) == NULL;
+    const struct message *m = q == NULL ? NULL : queue_message(q, &w->id);
+    bool has_ended =
+        m == NULL || m->place != PLACE_LEASED || m->given.lease != w->lease;
+    return n->is_recovering ? has_ended : w->is_revoked;
 }
 
 void
@@ -329,6 +346,8 @@ words_passed(struct sim *s, struct sim_conn *c, struct parcel *parcel)
     word_free(w);
     c->heard_reign = c->reign;
     stay_passed(s, c, parcel);
+    if (parcel->kind == PARCEL_CALL)
+        pull_passed(s, CONTAINER_OF(parcel, struct call, parcel));
 }
 
 void

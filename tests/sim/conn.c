@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "checker.h"
+#include "parcel/call.h"
 #include "words.h"
 
 #include <assert.h>
@@ -282,6 +283,11 @@ deliver(struct sim *s, struct sim_node *n, struct parcel *parcel)
         sim_violation(s, "node %u speaks on connection %llu, which it has not", n->id,
                       (unsigned long long)parcel->conn);
     if (!c->is_server_open || c->is_ending) {
+        struct call *release = call_new_release(parcel); /* as deliver_discard() does */
+        if (release != NULL) {
+            list_push_back(&n->parcels, &release->parcel.in_queue);
+            sim_node_wake(s, n);
+        }
         parcel_free(parcel);
         return;
     }

@@ -15,6 +15,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/checker_stay.c \
 	tests/sim/checker_told.c \
 	tests/sim/checker_topics.c \
+	tests/sim/checker_unresponsive.c \
 	tests/sim/checker_words.c tests/sim/words.h \
 	tests/sim/client.c tests/sim/client.h \
 	tests/sim/client_admin.c \
@@ -69,6 +70,8 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=receipts_note,--wrap=receipts_note_taken,--wrap=receipts_write,--wrap=receipts_write_kept \
 	-Wl,--wrap=receipts_close_origin,--wrap=session_attach \
 	-Wl,--wrap=gateway_recover,--wrap=gateway_receive,--wrap=channel_receive \
+	-Wl,--wrap=hub_turn,--wrap=broker_pause_origin,--wrap=channel_first_unsent \
+	-Wl,--wrap=call_new_release,--wrap=message_return \
 	-Wl,--wrap=entry_add,--wrap=batch_add_session \
 	-Wl,--wrap=link_credit,--wrap=link_detach,--wrap=settle_message,--wrap=publish_handle,--wrap=trail_set_text \
 	-Wl,--wrap=message_assign,--wrap=message_move,--wrap=waiting_ready,--wrap=keys_ready

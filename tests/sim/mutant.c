@@ -294,6 +294,28 @@ static const struct mutant mutants[] = {
     {.name = "passed",
      .what = "durability 0 is handed over without its answers",
      .broken = BROKEN_PASSED},
+    /* Unresponsive followers. */
+    {.name = "pause",
+     .what = "a stopped follower gets new deliveries",
+     .broken = BROKEN_PAUSE,
+     .plan = "2000 pause f1 2000, 5000 pause f2 2000"},
+    {.name = "unpause",
+     .what = "deliveries do not resume when a follower is back",
+     .broken = BROKEN_UNPAUSE,
+     .plan = "2000 pause f1 600"},
+    {.name = "echo-up",
+     .what = "the leader accepts any frame as an echo of its heartbeat",
+     .broken = BROKEN_ECHO_UP,
+     .plan = "2000 cut leader>f1 2000, 5000 cut leader>f2 2000"},
+    {.name = "echo-down",
+     .what = "a follower accepts any frame as an echo of its heartbeat",
+     .broken = BROKEN_ECHO_DOWN,
+     .plan = "2000 cut f1>leader 2000, 5000 cut f2>leader 2000"},
+    {.name = "revoke",
+     .what = "messages are released although their reply was sent",
+     .broken = BROKEN_REVOKE,
+     .plan = "1000 cut f1>leader 500, 2000 cut f2>leader 500, 3000 cut f1>leader 500, "
+             "4000 cut f2>leader 500, 5000 cut f1>leader 500, 6000 cut f2>leader 500"},
 };
 
 size_t

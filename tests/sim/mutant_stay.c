@@ -4,6 +4,7 @@
 #include "broker/session.h"
 #include "checker.h"
 #include "gateway/inside.h"
+#include "parcel/call.h"
 #include "words.h"
 
 WRAPPED(broker_handle);
@@ -23,7 +24,8 @@ WRAPPED(channel_receive);
 void
 __wrap_broker_handle(struct broker *b, struct parcel *parcel)
 {
-    words_asked(checker_world(), b, parcel);
+    if (!call_is_release(parcel))
+        words_asked(checker_world(), b, parcel);
     __real_broker_handle(b, parcel);
 }
 
@@ -61,6 +63,9 @@ __wrap_broker_await_gateways(struct broker *b, bool is_awaiting)
 void
 __wrap_receipts_note(struct broker *b, struct client *c, struct parcel *answer)
 {
+    const struct call *call = (const struct call *)(void *)answer;
+    if (answer->kind == PARCEL_CALL && call->message_count > 0)
+        unresponsive_check_delivery(checker_world(), b->state, answer->origin);
     words_decided(checker_world(), b, answer);
     if (c != NULL && mutant_breaks(BROKEN_KEPT))
         c->kept.size = c->kept_from = 0;
@@ -70,6 +75,7 @@ __wrap_receipts_note(struct broker *b, struct client *c, struct parcel *answer)
 void
 __wrap_receipts_note_taken(struct broker *b, struct client *c, struct delivery *d)
 {
+    unresponsive_check_delivery(checker_world(), b->state, c->origin);
     words_decided(checker_world(), b, &d->parcel);
     if (!mutant_breaks(BROKEN_TAKEN))
         __real_receipts_note_taken(b, c, d);
@@ -160,5 +166,7 @@ __wrap_channel_receive(struct channel *ch,
     checker_world()->counts.parts += head->offset > 0;
     if (mutant_breaks(BROKEN_FRAME) && head->first + head->count == ch->received)
         taken.first = ch->received;
+    if (mutant_breaks(head->type == GATEWAY_UP ? BROKEN_ECHO_UP : BROKEN_ECHO_DOWN))
+        taken.echo_ms = now_ms;
     return __real_channel_receive(ch, &taken, frame, now_ms);
 }

@@ -354,6 +354,7 @@ let_out(struct sim *s, struct sim_node *n)
     replica_take_parcels(n->replica, sim_node_now_ms(s), &chain);
     sim_conns_deliver(s, n, &chain);
     n->is_told_gone = false;
+    unresponsive_check_ready(s, n);
     if (replica_accepts_clients(n->replica))
         n->welcomed_us = s->now_us;
 }
@@ -429,6 +430,8 @@ take_frame(struct sim *s, struct sim_node *n, const struct sim_frame *f)
     bool is_dead = !from->is_alive || from->incarnation != f->from_incarnation;
     if (sim_is_cut(s, f->from, n->id) || (is_dead && !n->sees[f->from]))
         return;
+    if (f->kind == GATEWAY_FRAME)
+        unresponsive_record_frame(s, f->from, n->id);
     if (replica_receive(n->replica, f->from, f->kind, f->body, sim_node_now_ms(s)) !=
         ST_OK)
         sim_violation(s, "node %u refuses a frame of kind %u of node %u", n->id,

@@ -58,6 +58,12 @@ void pull_try(struct sim *s, const struct sim_client *c, const struct call *call
 uint32_t pull_given(const struct sim *s, const struct call_message *m);
 /* An answer leaves its node for a client that listens. */
 void pull_told(struct sim *s, const struct sim_conn *conn, const struct call *call);
+/* A reply is written to a connected client. */
+void pull_passed(struct sim *s, const struct call *reply);
+/* A node is about to release the messages of this reply, so their leases promise nothing. */
+void pull_revoked(struct sim *s, const struct call *reply);
+/* A committed record releases this leased message as undelivered. */
+void pull_released(struct sim *s, const struct message *released);
 /* The end: what was confirmed is there, but for what may be finished. */
 void pull_finish(struct sim *s, const struct state *state);
 void pull_free(struct sim *s);

@@ -24,6 +24,18 @@ void words_passed(struct sim *s, struct sim_conn *c, struct parcel *parcel);
 /* Its node has followed another EPOCH: what has not passed by now never will. */
 void words_end_reign(struct sim *s, struct sim_conn *c);
 void words_forget(struct sim_conn *c);
+/* The messages of this reply are about to be released, so the client may get an empty reply. */
+void words_revoked(struct sim *s, const struct parcel *reply);
+
+/* checker_unresponsive.c */
+
+/* Records that a gateway frame has arrived. */
+void unresponsive_record_frame(const struct sim *s, uint32_t from, uint32_t to);
+/* Checks a new delivery to that origin, by the leader that owns state. */
+void
+unresponsive_check_delivery(struct sim *s, const struct state *state, uint16_t origin);
+/* Checks the node's readiness at the end of an iteration of its loop. */
+void unresponsive_check_ready(struct sim *s, const struct sim_node *n);
 
 /* checker_stay.c */
 

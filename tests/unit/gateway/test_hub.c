@@ -99,6 +99,219 @@ START_TEST(a_link_that_comes_back_soon_costs_no_client)
 }
 END_TEST
 
+/* --- A node that misses its heartbeats --- */
+
+#define ELECTION_MS 1000
+
+/* The directions in which the link between HOME and the leader loses frames. */
+enum { CUT_UP = 1, CUT_DOWN = 2, CUT_BOTH = 3 };
+
+/* Only gateway frames are lost, so the leader stays the same. */
+static void
+cut_home(int directions)
+{
+    rig->loses[HOME][OLD] = (directions & CUT_UP) != 0 ? LOSES_CHANNEL : LOSES_NOTHING;
+    rig->loses[OLD][HOME] =
+        (directions & CUT_DOWN) != 0 ? LOSES_CHANNEL : LOSES_NOTHING;
+}
+
+static void
+long_poll(int node, uint64_t conn)
+{
+    struct call *call = rig_receive(conn);
+    call->has_wait = call->has_lease = true;
+    call->wait_secs = 20;
+    call->lease_secs = 60;
+    rig_ask(node, call);
+}
+
+static uint64_t
+count_deliveries(void)
+{
+    uint64_t count = 0;
+    for (struct tree_node *n = tree_first(&rig_queue(OLD)->messages); n != NULL;
+         n = tree_next(n))
+        count += CONTAINER_OF(n, struct message, in_ids)->deliveries;
+    return count;
+}
+
+START_TEST(an_unresponsive_node_gets_no_deliveries_until_it_is_back)
+{
+    rig_log_in(OLD, 9, ROLE_PUBLISHER);
+    rig_expect_ok(HOME, rig_link(1, false));
+    rig_expect_ok(HOME, rig_credit(1, 1, 0));
+    rig_expect_ok(HOME, rig_link(2, true));
+    rig_expect_ok(HOME, rig_credit(2, 1, 0));
+    struct request *login = rig_login(3, ROLE_SUBSCRIBER);
+    login->login->capacity = 1;
+    rig_expect_ok(HOME, login);
+    long_poll(HOME, 4);
+    rig_run(20);
+    cut_home(_i);
+    rig_run(ELECTION_MS + 10);
+    for (int i = 0; i < 5; i++)
+        rig_publish(OLD, 9, "a");
+    ck_assert_uint_eq(rig_queue(OLD)->counts.messages, 5);
+    ck_assert_uint_eq(count_deliveries(), 0);
+    long_poll(OTHER, 1);
+    expect_told(OTHER, "1:got(a)");
+    cut_home(0);
+    rig_run(ELECTION_MS / 2);
+    expect_told(HOME, "3:got(a) 4:got(a) 1:got(a) 2:got(a)");
+}
+END_TEST
+
+START_TEST(requests_of_a_node_that_cannot_hear_the_leader_get_no_messages)
+{
+    rig_log_in(OLD, 9, ROLE_PUBLISHER);
+    rig_expect_ok(HOME, rig_link(1, false));
+    rig_publish(OLD, 9, "a");
+    rig_publish(OLD, 9, "b");
+    cut_home(CUT_DOWN);
+    rig_run(ELECTION_MS + 10);
+    struct call *short_poll = rig_receive(2);
+    short_poll->has_wait = true;
+    short_poll->wait_secs = 0;
+    rig_ask(HOME, short_poll);
+    rig_ask(HOME, rig_credit(1, 5, 1));
+    rig_run(100);
+    ck_assert_uint_eq(count_deliveries(), 0);
+    cut_home(0);
+    rig_run(ELECTION_MS / 2);
+    expect_told(HOME, "1:ok 1:got(a) 2:got(b) 1:drained");
+}
+END_TEST
+
+START_TEST(deliveries_pause_at_once_when_the_link_goes_down)
+{
+    rig_log_in(OLD, 9, ROLE_PUBLISHER);
+    long_poll(HOME, 1);
+    rig_run(20);
+    cut_home(CUT_BOTH);
+    replica_peer_down(rig_replica(OLD), HOME, false, rig->three.now_ms);
+    rig_run(1);
+    rig_publish(OLD, 9, "a");
+    ck_assert_uint_eq(count_deliveries(), 0);
+}
+END_TEST
+
+/* The channel sends SENT_FRAMES small frames without an acknowledgement, and then waits. */
+#define SENT_FRAMES 8
+#define MESSAGES    12
+
+static void
+publish_into_silence(void)
+{
+    rig_run(ELECTION_MS / 2); /* every earlier frame is acknowledged */
+    cut_home(CUT_BOTH);
+    for (int i = 0; i < MESSAGES; i++)
+        rig_publish(OLD, 9, "a");
+    ck_assert_uint_eq(count_deliveries(), MESSAGES);
+}
+
+static unsigned
+count_got(int node)
+{
+    unsigned count = 0;
+    for (const char *at = rig_told(node); (at = strstr(at, "got")) != NULL; at++)
+        count++;
+    return count;
+}
+
+/* Index 0: the link heals. Index 1: the leader dies, and HOME reads the replies from its log. */
+START_TEST(only_replies_that_were_never_sent_are_released)
+{
+    rig_log_in(OLD, 9, ROLE_PUBLISHER);
+    for (uint64_t conn = 1; conn <= MESSAGES; conn++)
+        long_poll(HOME, conn);
+    publish_into_silence();
+    rig_run(ELECTION_MS);
+    ck_assert_uint_eq(rig_queue(OTHER)->counts.leased, SENT_FRAMES);
+    ck_assert_uint_eq(count_deliveries(), SENT_FRAMES);
+    long_poll(OTHER, 1);
+    expect_told(OTHER, "1:got(a)");
+    if (_i == 0)
+        cut_home(0);
+    else
+        rig_fail_over(OTHER);
+    rig_run(ELECTION_MS / 2);
+    ck_assert_uint_eq(count_got(HOME), SENT_FRAMES);
+    ck_assert_uint_eq(rig_status(HOME)->unanswered, 0);
+}
+END_TEST
+
+START_TEST(link_deliveries_that_were_never_sent_do_not_count)
+{
+    rig_log_in(OLD, 9, ROLE_PUBLISHER);
+    rig_expect_ok(HOME, rig_link(1, false));
+    rig_expect_ok(HOME, rig_credit(1, MESSAGES, 0));
+    publish_into_silence();
+    rig_kill(HOME);
+    rig_run(300);
+    ck_assert_uint_eq(count_deliveries(), SENT_FRAMES);
+}
+END_TEST
+
+START_TEST(a_reply_whose_node_dies_before_the_commit_is_released)
+{
+    rig_log_in(OLD, 9, ROLE_PUBLISHER);
+    long_poll(HOME, 1);
+    rig_run(20);
+    rig_ask(OLD, rig_message(9, "a"));
+    ck_assert_uint_eq(rig_queue(OLD)->counts.leased, 1);
+    rig_kill(HOME);
+    rig_run(300);
+    ck_assert_uint_eq(rig_queue(OTHER)->counts.messages, 1);
+    ck_assert_uint_eq(count_deliveries(), 0);
+}
+END_TEST
+
+/* A network thread sends this request when the client has gone before the reply is written. */
+static void
+release_last_reply(int node, uint32_t lease)
+{
+    struct call *release = call_new(CALL_EXTEND, 1, slice_from_text("demo"), 1);
+    release->flags = CALL_UNDELIVERED;
+    release->handles[0] = (struct call_handle){rig->delivered, lease};
+    rig_ask(node, release);
+    rig_run(300);
+    expect_told(node, "");
+}
+
+START_TEST(a_released_message_keeps_its_position_and_its_count)
+{
+    rig_log_in(OLD, 9, ROLE_PUBLISHER);
+    rig_publish(OLD, 9, "a");
+    rig_publish(OLD, 9, "b");
+    long_poll(_i, 1);
+    expect_told(_i, "1:got(a)");
+    uint32_t lease = rig->lease;
+    release_last_reply(_i, lease);
+    ck_assert_uint_eq(count_deliveries(), 0);
+    long_poll(OTHER, 1);
+    expect_told(OTHER, "1:got(a)");
+    release_last_reply(_i, lease); /* another consumer has the message now */
+    ck_assert_uint_eq(rig_queue(OTHER)->counts.leased, 1);
+}
+END_TEST
+
+START_TEST(a_node_is_not_ready_while_its_heartbeats_are_not_echoed)
+{
+    for (int ms = 0; ms < 3 * ELECTION_MS; ms++) {
+        rig_run(1);
+        ck_assert(rig_status(HOME)->takes_clients);
+    }
+    cut_home(_i);
+    rig_run(ELECTION_MS);
+    ck_assert(rig_status(HOME)->takes_clients);
+    rig_run(ELECTION_MS / 2 + 10);
+    ck_assert(!rig_status(HOME)->takes_clients && rig_status(HOME)->is_unanswered);
+    cut_home(0);
+    rig_run(ELECTION_MS / 2);
+    ck_assert(rig_status(HOME)->takes_clients && !rig_status(HOME)->is_unanswered);
+}
+END_TEST
+
 START_TEST(nobody_hears_of_a_queue_before_all_nodes_have_it)
 {
     rig->loses[OLD][HOME] = LOSES_LOG;
@@ -325,6 +538,17 @@ hub_suite(void)
     tcase_add_test(t, the_clients_of_a_dead_node_end_at_once);
     tcase_add_test(t, a_silent_node_is_given_up_and_begins_anew);
     tcase_add_test(t, a_link_that_comes_back_soon_costs_no_client);
+    tcase_add_loop_test(t, an_unresponsive_node_gets_no_deliveries_until_it_is_back,
+                        CUT_UP, CUT_BOTH + 1);
+    tcase_add_test(t, requests_of_a_node_that_cannot_hear_the_leader_get_no_messages);
+    tcase_add_test(t, deliveries_pause_at_once_when_the_link_goes_down);
+    tcase_add_loop_test(t, only_replies_that_were_never_sent_are_released, 0, 2);
+    tcase_add_test(t, link_deliveries_that_were_never_sent_do_not_count);
+    tcase_add_test(t, a_reply_whose_node_dies_before_the_commit_is_released);
+    tcase_add_loop_test(t, a_released_message_keeps_its_position_and_its_count, OLD,
+                        HOME + 1);
+    tcase_add_loop_test(t, a_node_is_not_ready_while_its_heartbeats_are_not_echoed,
+                        CUT_UP, CUT_BOTH + 1);
     tcase_add_test(t, nobody_hears_of_a_queue_before_all_nodes_have_it);
     tcase_add_test(t, a_node_that_lags_is_waited_for_once_and_takes_no_new_clients);
     tcase_add_test(t, a_node_that_lacks_a_change_for_long_serves_nobody);

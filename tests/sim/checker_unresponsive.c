@@ -1,0 +1,151 @@
+/* Checker: followers that are stopped or cut off, and the mutants that break these rules.
+ *
+ *  paused    A leader gives no new message to a node if no gateway frame has arrived in one of the
+ *            two directions for an election timeout, unless the leader itself was stopped.
+ *  resumed   After the faults have ended, a node whose frames arrive does not stay paused.
+ *  ready     A follower accepts no clients if none of its gateway frames has reached its leader
+ *            for two election timeouts.
+ *
+ * The times are the simulator's own record of arrivals, not the heartbeat fields of the frames.
+ * The rule for released messages (undelivered) is in checker_pull.c. */
+#include "broker/inside.h"
+#include "checker.h"
+#include "gateway/inside.h"
+#include "gateway/spoke.h"
+#include "pull.h"
+#include "words.h"
+
+#define ELECTION_US (UINT64_C(1000) * SIM_ELECTION_MS)
+#define ROUNDING_US 2000 /* nodes count whole milliseconds */
+#define RESUME_US   1500000
+
+/* What the checker knew at the last hub_turn() of one leader. */
+struct leader_view {
+    uint64_t reign;
+    uint64_t checked_us;
+    uint64_t stopped_us;                      /* the end of the leader's last own gap */
+    uint16_t unresponsive[SIM_NODES_MAX + 1]; /* the origin of such a peer, or 0 */
+    uint64_t
+        excused_us[SIM_NODES_MAX + 1]; /* when the peer last was, or could be, active */
+};
+
+/* A process runs one simulation. */
+static struct leader_view views[SIM_NODES_MAX + 1];
+static uint64_t arrived_us[SIM_NODES_MAX + 1][SIM_NODES_MAX + 1]; /* from, to */
+
+void
+unresponsive_record_frame(const struct sim *s, uint32_t from, uint32_t to)
+{
+    arrived_us[from][to] = s->now_us;
+}
+
+static void
+check_peer(struct sim *s, const struct sim_node *leader, const struct spoke *peer)
+{
+    struct leader_view *view = &views[leader->id];
+    uint64_t up_us = arrived_us[peer->peer][leader->id];
+    uint64_t down_us = arrived_us[leader->id][peer->peer];
+    uint64_t both_us = up_us < down_us ? up_us : down_us;
+    uint64_t since_us = both_us > view->stopped_us ? both_us : view->stopped_us;
+    bool is_unresponsive = s->now_us > since_us + ELECTION_US + ROUNDING_US;
+    view->unresponsive[peer->peer] = is_unresponsive ? peer->origin : 0;
+    if (!s->is_stopping || is_unresponsive || view->stopped_us == s->now_us ||
+        !origin_is_paused(replica_broker(leader->replica), peer->origin))
+        view->excused_us[peer->peer] = s->now_us;
+    if (s->now_us > view->excused_us[peer->peer] + RESUME_US)
+        sim_violation(s, "resumed: node %u is back, and leader %u keeps it paused",
+                      (unsigned)peer->peer, leader->id);
+}
+
+WRAPPED(hub_turn);
+
+void
+__wrap_hub_turn(struct hub *h, uint64_t now_ms)
+{
+    struct sim *s = checker_world();
+    const struct sim_node *leader = &s->nodes[h->options.own->options.node];
+    struct leader_view *view = &views[leader->id];
+    __real_hub_turn(h, now_ms);
+    if (view->reign != leader->reign)
+        *view = (struct leader_view){.reign = leader->reign};
+    if (s->now_us + ROUNDING_US > view->checked_us + ELECTION_US / 2)
+        view->stopped_us = s->now_us;
+    view->checked_us = s->now_us;
+    EACH_SPOKE (peer, h)
+        if (peer->peer != 0)
+            check_peer(s, leader, peer);
+}
+
+void
+unresponsive_check_delivery(struct sim *s, const struct state *state, uint16_t origin)
+{
+    for (uint32_t id = 1; id <= s->node_count && origin != 0; id++) {
+        const struct sim_node *n = &s->nodes[id];
+        if (n->replica == NULL || replica_state(n->replica) != state ||
+            views[id].reign != n->reign)
+            continue;
+        for (uint32_t peer = 1; peer <= s->node_count; peer++)
+            if (views[id].unresponsive[peer] == origin)
+                sim_violation(
+                    s, "paused: leader %u gives a message to unresponsive node %u", id,
+                    peer);
+    }
+}
+
+void
+unresponsive_check_ready(struct sim *s, const struct sim_node *n)
+{
+    if (n->gateway == NULL || n->epoch_leader == 0 || n->epoch_leader == n->id ||
+        !gateway_status(n->gateway)->takes_clients)
+        return;
+    if (s->now_us > arrived_us[n->id][n->epoch_leader] + 2 * ELECTION_US)
+        sim_violation(s,
+                      "ready: node %u accepts clients, and its leader does not hear it",
+                      n->id);
+}
+
+/* --- Released messages --- */
+
+WRAPPED(call_new_release);
+
+struct call *
+__wrap_call_new_release(const struct parcel *reply)
+{
+    struct call *release = __real_call_new_release(reply);
+    if (release != NULL) {
+        words_revoked(checker_world(), reply);
+        pull_revoked(checker_world(), CONTAINER_OF(reply, const struct call, parcel));
+    }
+    return release;
+}
+
+WRAPPED(message_return);
+
+/* A node without an undo log is applying a committed record. */
+void
+__wrap_message_return(struct state *s, struct message *m, struct returning *how)
+{
+    if (s->journal == NULL && how->is_unseen && m->place == PLACE_LEASED)
+        pull_released(checker_world(), m);
+    __real_message_return(s, m, how);
+}
+
+/* --- Mutants --- */
+
+WRAPPED(broker_pause_origin);
+
+void
+__wrap_broker_pause_origin(struct broker *b, uint16_t origin, bool is_paused)
+{
+    if (!mutant_breaks(is_paused ? BROKEN_PAUSE : BROKEN_UNPAUSE))
+        __real_broker_pause_origin(b, origin, is_paused);
+}
+
+WRAPPED(channel_first_unsent);
+
+struct list_node *
+__wrap_channel_first_unsent(struct channel *ch)
+{
+    return mutant_breaks(BROKEN_REVOKE) ? ch->parcels.head.next
+                                        : __real_channel_first_unsent(ch);
+}
