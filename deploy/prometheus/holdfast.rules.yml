@@ -97,6 +97,22 @@ groups:
           summary: '{{ $labels.instance }} lacks segments of the archives'
           description: It is new, its disk has no room, or the node that has them is down. See holdfastctl archive status.
 
+      - alert: HoldfastClusterTimeSkew
+        expr: abs(holdfast_cluster_time_skew_seconds) > 2
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Cluster time differs from the majority of the clocks by {{ $value }} s
+          description: While cluster time is ahead it runs at half speed, so delays and visibility timeouts take twice as long. See holdfastctl problems.
+
+      - alert: HoldfastClockSkew
+        expr: abs(holdfast_clock_skew_seconds + holdfast_cluster_time_skew_seconds) > 2
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The clock of {{ $labels.instance }} differs from the rest of the cluster by {{ $value }} s
+          description: Repair time synchronisation before a majority of the clocks is wrong.
+
       - alert: HoldfastDiskSlow
         expr: holdfast_disk_slow == 1
         for: 1m

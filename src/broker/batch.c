@@ -114,8 +114,6 @@ begin(struct broker *b, bool is_sync, bool must_close)
         s->hold_until_ms = is_company_near ? b->clock.mono_ms + BATCH_HOLD_MS : 0;
         flight->stamp_ms = b->clock.time_ms;
         entry_begin(&s->bytes, flight->stamp_ms);
-        entry_set_behind(&s->bytes, b->clock.behind_secs);
-        b->state->behind_secs = b->clock.behind_secs;
     }
     if (is_sync && !flight->is_sync) {
         flight->is_sync = true;

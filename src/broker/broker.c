@@ -29,10 +29,9 @@
 #include "queue/journal.h"
 
 #include <assert.h>
-#include <stdlib.h>
 #include <string.h>
 
-#define BEHIND_STEP_SECS 1 /* a change by more is said in an entry of its own */
+#define LARGE_STEP_MS 100 /* smaller steps of cluster time are measurement noise */
 
 struct broker *
 broker_new(struct state *state, const struct broker_options *options)
@@ -102,7 +101,6 @@ broker_lead(struct broker *b, uint64_t now_ms, uint64_t time_ms)
     b->assigns_left = TURN_ASSIGNS;
     b->config_version++;
     clock_start(&b->clock, now_ms, time_ms, s->epoch_floor_ms + LIMIT_ID_AHEAD_MS);
-    b->clock.behind_secs = s->behind_secs;
     LIST_FOREACH (node, &s->queues)
         part_new(b, CONTAINER_OF(node, struct queue, in_state));
     LIST_FOREACH (node, &s->queues)
@@ -204,23 +202,30 @@ fire(struct broker *b, struct timer *timer)
     }
 }
 
-/* Every entry says how far cluster time is behind the wall clocks. */
+/* Clients had no chance to use a queue in the time that a step skips, so that time does
+ * not count towards delete-unused-secs. */
 static void
-note_behind(struct broker *b)
+skip_unused_time(struct broker *b, uint64_t step_ms)
 {
-    int moved_secs = b->clock.behind_secs - b->state->behind_secs;
-    if (abs(moved_secs) > BEHIND_STEP_SECS && batch_is_idle(b))
-        batch_barrier(b);
+    LIST_FOREACH (node, &b->state->queues)
+        part_of(CONTAINER_OF(node, struct queue, in_state))->used_ms += step_ms;
 }
 
 void
-broker_tick(struct broker *b, uint64_t now_ms, uint64_t wall_ms)
+broker_set_slowed(struct broker *b, bool is_slowed)
+{
+    b->clock.is_slowed = is_slowed;
+}
+
+void
+broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms)
 {
     if (!b->is_leading)
         return;
-    clock_tick(&b->clock, now_ms, wall_ms);
+    uint64_t step_ms = clock_tick(&b->clock, now_ms, time_ms);
+    if (step_ms >= LARGE_STEP_MS)
+        skip_unused_time(b, step_ms);
     broker_set_actor(b, NULL);
-    note_behind(b);
     b->assigns_left = TURN_ASSIGNS;
     b->rows = b->notices = b->expired = 0;
     b->released = 0;

@@ -63,10 +63,13 @@ void broker_keep(struct broker *b);
 
 /* --- Events --- */
 
-/* Moves time on: delays that end, sessions whose time is up, live-statistics pushes,
- * statistics and usage rows, a clock record when ids run ahead. Call at the begin of
- * each turn, and at broker_deadline(). */
-void broker_tick(struct broker *b, uint64_t now_ms, uint64_t wall_ms);
+/* Advances to monotonic time now_ms and cluster time time_ms, and runs the timers that are
+ * due: delays, leases, saved sessions, statistics and so on. Call it at the start of each
+ * event-loop iteration, and at broker_deadline(). */
+void broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms);
+/* Tells the broker whether cluster time runs at half speed. A long poll that starts then
+ * waits half as long in cluster time, so that it ends before the client's timeout. */
+void broker_set_slowed(struct broker *b, bool is_slowed);
 /* Is there room for what a log grows by? If not, messages of durability 1 and 2 are
  * refused (FAILURE_NO_ROOM), and queues and redrives; what makes room, and durability
  * 0, go on. */

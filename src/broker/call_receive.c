@@ -154,7 +154,8 @@ poll_begin(struct broker *b, struct part *part, struct call *call, uint64_t secs
                                                             : &part->polls,
                    &poll->in_part);
     part->poll_count++;
-    timer_set(b, &poll->timer, b->clock.time_ms + 1000 * secs);
+    uint64_t wait_ms = (b->clock.is_slowed ? 500 : 1000) * secs;
+    timer_set(b, &poll->timer, b->clock.time_ms + wait_ms);
 }
 
 /* Its call is the caller's again. */

@@ -1,10 +1,5 @@
-/* Clock: the slew works in whole milliseconds: monotonic time is saved up, and each
- * CLOCK_SLEW_PARTS of it move cluster time by one, never more back than this tick has
- * moved it forward. */
+/* The broker's view of cluster time, and the ids that are made from it. */
 #include "broker/clock.h"
-
-#include <assert.h>
-#include <string.h>
 
 #define COUNT_MOST 0xfffu /* rand_a has 12 bits */
 
@@ -26,48 +21,21 @@ clock_start(struct clock *c, uint64_t now_ms, uint64_t time_ms, uint64_t floor_m
 {
     c->mono_ms = now_ms;
     c->time_ms = c->before_ms = time_ms;
-    c->slew_ms = 0;
     c->floor_ms = floor_ms;
-    /* Ids of an earlier term that nobody was told may be far ahead of the floor. */
+    /* Ids of an earlier epoch that no client received may be far above the floor. */
     c->last_ms = 0;
     c->last_count = 0;
 }
 
-static uint64_t
-least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-uint16_t
-clock_behind_secs(uint64_t time_ms, uint64_t wall_ms)
-{
-    uint64_t behind_ms = wall_ms > time_ms ? wall_ms - time_ms : 0;
-    return (uint16_t)least(behind_ms / 1000 + (behind_ms % 1000 != 0), UINT16_MAX);
-}
-
-void
-clock_tick(struct clock *c, uint64_t now_ms, uint64_t wall_ms)
+uint64_t
+clock_tick(struct clock *c, uint64_t now_ms, uint64_t time_ms)
 {
     uint64_t elapsed_ms = now_ms > c->mono_ms ? now_ms - c->mono_ms : 0;
-    uint64_t time_ms = c->time_ms + elapsed_ms;
-    c->mono_ms += elapsed_ms;
+    uint64_t advance_ms = time_ms > c->time_ms ? time_ms - c->time_ms : 0;
     c->before_ms = c->time_ms;
-    c->slew_ms += elapsed_ms;
-    uint64_t step_ms = c->slew_ms / CLOCK_SLEW_PARTS;
-    if (wall_ms > time_ms) {
-        step_ms = least(step_ms, wall_ms - time_ms);
-        time_ms += step_ms;
-    } else {
-        step_ms = least(least(step_ms, time_ms - wall_ms), elapsed_ms);
-        time_ms -= step_ms;
-    }
-    c->slew_ms -= step_ms * CLOCK_SLEW_PARTS;
-    /* What was not needed is not kept for a later jump. */
-    c->slew_ms = least(c->slew_ms, CLOCK_SLEW_PARTS);
-    assert(time_ms >= c->time_ms);
-    c->time_ms = time_ms;
-    c->behind_secs = clock_behind_secs(time_ms, wall_ms);
+    c->mono_ms += elapsed_ms;
+    c->time_ms += advance_ms;
+    return advance_ms > elapsed_ms ? advance_ms - elapsed_ms : 0;
 }
 
 uint64_t
@@ -76,7 +44,6 @@ clock_to_mono(const struct clock *c, uint64_t at_ms)
     if (at_ms <= c->time_ms)
         return c->mono_ms;
     uint64_t left_ms = at_ms - c->time_ms;
-    left_ms -= left_ms / CLOCK_SLEW_PARTS; /* the slew may be helping */
     return left_ms > UINT64_MAX - c->mono_ms ? UINT64_MAX : c->mono_ms + left_ms;
 }
 
@@ -102,7 +69,7 @@ random_word(struct clock *c)
     }
     uint64_t *word = &c->random[--c->random_left];
     uint64_t value = *word;
-    *word = 0; /* ids to come cannot be read from memory that was used */
+    *word = 0; /* used random bits do not stay in memory */
     return value;
 }
 

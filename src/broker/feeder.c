@@ -17,11 +17,12 @@
 
 #include <assert.h>
 
-#define READING_BYTES (1u << 20) /* with its tail, at most */
-#define DRY_READINGS  2
-#define AGAIN_MOST_MS 200
-#define STALLED_MS    1000
-#define CROWDED_BYTES (1u << 20)
+#define READING_BYTES  (1u << 20) /* with its tail, at most */
+#define DRY_READINGS   2
+#define AGAIN_MOST_MS  200
+#define CALLER_SKEW_MS 1000 /* the caller's "now" may be this far in the future */
+#define STALLED_MS     1000
+#define CROWDED_BYTES  (1u << 20)
 
 /* --- Subscriptions --- */
 
@@ -114,8 +115,7 @@ topic_reaches_back(const struct broker *b, const struct queue *topic, uint64_t f
 {
     uint64_t now_ms = b->clock.time_ms;
     bool has_all = topic->topic->since_ms == topic->created_ms;
-    /* Who asks has a wall clock, and cluster time may be behind those. */
-    if (from_ms > now_ms + 1000 * (uint64_t)b->clock.behind_secs)
+    if (from_ms > now_ms + CALLER_SKEW_MS)
         return false;
     return from_ms >= topic->topic->since_ms ||
            (has_all &&

@@ -347,13 +347,14 @@ plan_replay(const struct broker *b,
 {
     if (q->subscription == NULL)
         return FAILURE_NO_SUBSCRIPTION;
-    if (!topic_reaches_back(b, q->subscription->topic, spec->from_ms) ||
-        (spec->before_ms != 0 && spec->before_ms < spec->from_ms))
+    if (!topic_reaches_back(b, q->subscription->topic, spec->from_ms))
         return FAILURE_RANGE;
     const struct topic *t = q->subscription->topic->topic;
     uint64_t now_ms = b->clock.time_ms > t->last_ms ? b->clock.time_ms : t->last_ms;
     if (spec->before_ms == 0 || spec->before_ms > now_ms)
         run->before_ms = now_ms + 1;
+    if (run->before_ms <= spec->from_ms)
+        return FAILURE_RANGE;
     run->from_ms = spec->from_ms;
     run->cursor = topic_seek(t, spec->from_ms);
     for (uint32_t i = t->first; i < t->count; i++)

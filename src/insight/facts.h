@@ -55,6 +55,8 @@ enum health {
     HEALTH_CLUSTER_CERTIFICATE_MS,
     HEALTH_SEGMENTS_MISSING,
     HEALTH_SEGMENTS_LOST,
+    HEALTH_CLOCK_AHEAD_MS, /* of its wall clock; at most one of these two is not 0 */
+    HEALTH_CLOCK_BEHIND_MS,
     HEALTH_COUNT
 };
 
@@ -70,9 +72,10 @@ struct node_facts {
 
 /* As one node sees it. */
 struct cluster_facts {
-    uint64_t node;   /* that one */
-    bool is_serving; /* as the leader */
-    bool has_room;   /* on the disks of a majority */
+    uint64_t node;        /* that one */
+    bool is_serving;      /* as the leader */
+    bool has_room;        /* on the disks of a majority */
+    int64_t time_skew_ms; /* cluster time minus the majority of the clocks */
     uint32_t voters;
     uint32_t voters_reached;
     uint32_t node_count;

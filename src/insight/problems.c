@@ -4,6 +4,8 @@
 
 #include "insight/trend.h"
 
+#include <stdlib.h>
+
 #define DAY_MS               (24 * HOUR_MS)
 #define NODE_LAG_MS          5000
 #define DISK_LOW_PERCENT     10
@@ -43,6 +45,12 @@ set(struct problems *p,
         p->worst = severity;
 }
 
+static enum severity
+judge_skew(uint64_t skew_ms)
+{
+    return wrong_if(skew_ms >= MINUTE_MS, warn_if(skew_ms > PROBLEM_SKEW_MS));
+}
+
 void
 problems_judge_cluster(struct problems *p,
                        const struct cluster_facts *f,
@@ -52,6 +60,7 @@ problems_judge_cluster(struct problems *p,
     set(p, PROBLEM_NO_LEADER, wrong_if(!f->is_serving, SEVERITY_NONE), now_ms);
     set(p, PROBLEM_NO_ROOM, wrong_if(f->is_serving && !f->has_room, SEVERITY_NONE),
         now_ms);
+    set(p, PROBLEM_TIME_SKEW, judge_skew((uint64_t)llabs(f->time_skew_ms)), now_ms);
 }
 
 enum health
@@ -88,6 +97,8 @@ problems_judge_node(struct problems *p, const struct node_facts *f, uint64_t now
     set(p, PROBLEM_DISK_FULL, wrong_if(is_full, SEVERITY_NONE), now_ms);
     set(p, PROBLEM_DISK_LOW, warn_if(is_low && !is_full), now_ms);
     set(p, PROBLEM_DISK_SLOW, warn_if(h[HEALTH_DISK_SLOW] != 0), now_ms);
+    set(p, PROBLEM_CLOCK_SKEW,
+        judge_skew(h[HEALTH_CLOCK_AHEAD_MS] + h[HEALTH_CLOCK_BEHIND_MS]), now_ms);
     set(p, PROBLEM_MEMORY,
         wrong_if(h[HEALTH_MEMORY_SHORT] != 0 ||
                      h[HEALTH_MEMORY_PERCENT] >= FULL_PERCENT,

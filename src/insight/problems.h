@@ -7,17 +7,20 @@
 #include "insight/facts.h"
 
 #define PROBLEM_CERTIFICATE_DAYS 14
+#define PROBLEM_SKEW_MS          2000
 
 /* Of two with the same severity, the earlier one is shown first. */
 /* clang-format off */
 #define PROBLEM_KINDS(X) \
     X(PROBLEM_NO_LEADER, "no-leader") \
     X(PROBLEM_NO_ROOM, "no-room") \
+    X(PROBLEM_TIME_SKEW, "time-skew") \
     X(PROBLEM_NODE_DOWN, "node-down") \
     X(PROBLEM_NODE_BEHIND, "node-behind") \
     X(PROBLEM_DISK_FULL, "disk-full") \
     X(PROBLEM_DISK_LOW, "disk-low") \
     X(PROBLEM_DISK_SLOW, "disk-slow") \
+    X(PROBLEM_CLOCK_SKEW, "clock-skew") \
     X(PROBLEM_MEMORY, "memory") \
     X(PROBLEM_CERTIFICATE, "certificate") \
     X(PROBLEM_ARCHIVE, "archive") \

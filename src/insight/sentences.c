@@ -7,6 +7,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #define SAMPLE_MESSAGES 100 /* looked at to name a key or a reason */
 #define QUOTE_BYTES     80
@@ -115,6 +116,26 @@ no_room(struct sentences *s, const struct subject *of)
 }
 
 static void
+time_skew(struct sentences *s, const struct subject *of)
+{
+    int64_t skew_ms = of->cluster->time_skew_ms;
+    bytes_printf(
+        &s->text, "Cluster time is %s %s the clocks of a majority of the nodes.",
+        duration((uint64_t)llabs(skew_ms)).text, skew_ms > 0 ? "ahead of" : "behind");
+    if (skew_ms > 0)
+        bytes_printf(
+            &s->cause,
+            "Cluster time cannot go back, so it runs at half speed for about %s. "
+            "Delays and visibility timeouts take twice as long until then.",
+            duration(2 * (uint64_t)skew_ms).text);
+    else
+        bytes_put_text(&s->cause,
+                       "The clocks have moved forward. Cluster time will step "
+                       "forward to them within seconds.");
+    s->next = "Check that time synchronisation works on every node.";
+}
+
+static void
 node_down(struct sentences *s, const struct subject *of)
 {
     const struct cluster_facts *c = of->cluster;
@@ -180,6 +201,21 @@ disk_slow(struct sentences *s, const struct subject *of)
                               "leads if its disk is better.");
     s->next =
         "Look for other programs that use the disk, and for errors of the device.";
+}
+
+static void
+clock_skew(struct sentences *s, const struct subject *of)
+{
+    const uint64_t *h = of->node->health;
+    bytes_printf(&s->text, "The clock is %s %s the rest of the cluster.",
+                 duration(h[HEALTH_CLOCK_AHEAD_MS] + h[HEALTH_CLOCK_BEHIND_MS]).text,
+                 h[HEALTH_CLOCK_AHEAD_MS] != 0 ? "ahead of" : "behind");
+    bytes_put_text(
+        &s->cause,
+        "Cluster time ignores a minority of the clocks, but this node checks "
+        "request signatures and certificates with its own clock.");
+    s->next = "Compare the nodes' clocks with the true time, and repair time "
+              "synchronisation where they differ.";
 }
 
 static void
@@ -407,11 +443,13 @@ sentences_init(struct sentences *s, enum problem_kind kind, const struct subject
                                                      const struct subject *) = {
         [PROBLEM_NO_LEADER] = no_leader,
         [PROBLEM_NO_ROOM] = no_room,
+        [PROBLEM_TIME_SKEW] = time_skew,
         [PROBLEM_NODE_DOWN] = node_down,
         [PROBLEM_NODE_BEHIND] = node_behind,
         [PROBLEM_DISK_FULL] = disk_full,
         [PROBLEM_DISK_LOW] = disk_low,
         [PROBLEM_DISK_SLOW] = disk_slow,
+        [PROBLEM_CLOCK_SKEW] = clock_skew,
         [PROBLEM_MEMORY] = memory,
         [PROBLEM_CERTIFICATE] = certificate,
         [PROBLEM_ARCHIVE] = archive,

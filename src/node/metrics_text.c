@@ -490,6 +490,19 @@ put_disk(struct prom *p, const struct metrics *m)
 }
 
 static void
+put_clock(struct prom *p, const struct metrics *m)
+{
+    prom_family(p, "holdfast_cluster_time_skew_seconds", PROM_GAUGE,
+                "Cluster time minus the time of a majority of the voters' clocks.");
+    prom_begin(p);
+    prom_signed_seconds_of_ms(p, m->replica.cluster_skew_ms);
+    prom_family(p, "holdfast_clock_skew_seconds", PROM_GAUGE,
+                "This node's wall clock minus cluster time.");
+    prom_begin(p);
+    prom_signed_seconds_of_ms(p, m->replica.node_skew_ms);
+}
+
+static void
 put_problems(struct prom *p, const struct metrics *m)
 {
     prom_family(
@@ -515,6 +528,7 @@ metrics_text(const struct metrics *m,
     put_build(&p, m);
     put_raft(&p, m);
     put_disk(&p, m);
+    put_clock(&p, m);
     put_archives(&p, m);
     put_net(&p, m);
     put_queues(&p, m);

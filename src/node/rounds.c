@@ -7,6 +7,7 @@
 #include "node/members.h"
 #include "queue/dedup.h"
 #include "replica/archiving.h"
+#include "replica/timekeeper.h"
 
 #include <string.h>
 
@@ -16,6 +17,8 @@
 _Static_assert(RLOG_MEMBERS_MAX <= LIMIT_PEERS, "a survey has room for all members");
 _Static_assert(CERTIFICATE_WARN_DAYS == PROBLEM_CERTIFICATE_DAYS,
                "the log and the problems warn alike");
+_Static_assert(TIMEKEEPER_SKEW_MS == PROBLEM_SKEW_MS,
+               "the log and the problems use the same threshold for clock skew");
 
 /* --- Health --- */
 
@@ -32,6 +35,8 @@ static const char *const HEALTH_NAMES[HEALTH_COUNT] = {
     [HEALTH_CLUSTER_CERTIFICATE_MS] = "cluster_certificate_ms",
     [HEALTH_SEGMENTS_MISSING] = "segments_missing",
     [HEALTH_SEGMENTS_LOST] = "segments_lost",
+    [HEALTH_CLOCK_AHEAD_MS] = "clock_ahead_ms",
+    [HEALTH_CLOCK_BEHIND_MS] = "clock_behind_ms",
 };
 
 static uint64_t
@@ -70,6 +75,12 @@ take_health(struct node *n, uint64_t health[HEALTH_COUNT])
         cluster_end_s > 0 ? 1000 * (uint64_t)cluster_end_s : 0;
     health[HEALTH_SEGMENTS_MISSING] = archive->missing;
     health[HEALTH_SEGMENTS_LOST] = archive->lost;
+    /* If cluster time itself is skewed, that is not a fault of this node's clock. */
+    struct replica_status status;
+    replica_get_status(n->replica, &status);
+    int64_t skew_ms = status.node_skew_ms + status.cluster_skew_ms;
+    health[HEALTH_CLOCK_AHEAD_MS] = skew_ms > 0 ? (uint64_t)skew_ms : 0;
+    health[HEALTH_CLOCK_BEHIND_MS] = skew_ms < 0 ? (uint64_t)-skew_ms : 0;
 }
 
 void
@@ -166,6 +177,7 @@ look_at_cluster(struct node *n, const struct replica_status *status, uint64_t no
         .node = n->config->node_id,
         .is_serving = status->is_serving,
         .has_room = status->log.has_room,
+        .time_skew_ms = status->cluster_skew_ms,
         .node_count = members.count,
     };
     for (uint32_t i = 0; i < members.count; i++) {

@@ -47,14 +47,12 @@ struct replica {
     uint64_t id;
     uint64_t election_ms;
     uint64_t now_ms;
-    uint64_t own_wall_ms; /* at now_ms */
+    uint64_t voters_version; /* rlog_members_stamp() of the voters in time */
     uint64_t last_turn_ms;
-    uint64_t ticked_ms; /* the broker's time is of then: a handover stops its ticks */
     uint64_t term;
     uint64_t leader;
     uint64_t last_applied; /* by the log */
     uint64_t last_submitted;
-    uint64_t lead_term;       /* it leads, or led last */
     uint64_t epoch_index;     /* CLAIMED: of our EPOCH */
     uint64_t opened_index;    /* the log's last when it was opened */
     uint64_t passed_on_index; /* of the last entry with what another leader passed on */
@@ -99,13 +97,9 @@ enum status serving_receive(struct replica *r,
 #define REPLICA_FIRST_MOVE_MS 2000 /* a new leader stays at least so long */
 void replica_watch_disk(struct replica *r);
 bool replica_is_image_due(const struct replica *r);
-/* The members' wall clock, and cluster time, by what is known now. */
-uint64_t replica_wall_ms(const struct replica *r);
-/* The wall, if what is in doubt of it is late: what `behind` is reckoned from. */
-uint64_t replica_latest_wall_ms(const struct replica *r);
-uint64_t replica_cluster_ms(const struct replica *r);
-/* The time to all peers, when it is due. */
-void replica_tell_time(struct replica *r);
+/* Advances the cluster clock to r->now_ms, logs its events, and sends the periodic time
+ * frames. wall_ms is this node's UNIX time. */
+void replica_tick_clock(struct replica *r, uint64_t wall_ms);
 /* The end of a turn: what was applied to all peers, when it is due, and what came of
  * comparing it. */
 void replica_watch_agreement(struct replica *r);

@@ -8,51 +8,42 @@
 
 #include <stdio.h>
 
-uint64_t
-replica_wall_ms(const struct replica *r)
-{
-    return timekeeper_wall_ms(&r->time, r->own_wall_ms, r->now_ms);
-}
-
-uint64_t
-replica_latest_wall_ms(const struct replica *r)
-{
-    return replica_wall_ms(r) + timekeeper_doubt_ms(&r->time);
-}
-
-uint64_t
-replica_cluster_ms(const struct replica *r)
-{
-    return timekeeper_cluster_ms(&r->time, r->state->stamp_ms, r->state->behind_secs,
-                                 replica_wall_ms(r), r->now_ms);
-}
-
-/* A leader's time is that of its last tick, as now_ms is. */
 static void
-tell_time(struct replica *r, uint64_t peer)
+send_time(struct replica *r, uint64_t peer, uint64_t now_ms)
 {
     uint8_t body[TIMEKEEPER_FRAME_BYTES];
-    bool is_leading = r->phase == PHASE_LEADING;
-    uint64_t time_ms = 0;
-    uint64_t term = is_leading ? r->lead_term : r->time.known_term;
-    if (is_leading)
-        time_ms = broker_cluster_time_ms(r->broker) + (r->now_ms - r->ticked_ms);
-    else if (r->time.known_ms != 0)
-        time_ms = replica_cluster_ms(r);
-    timekeeper_put(body, r->own_wall_ms, time_ms, term, is_leading);
+    timekeeper_put(&r->time, now_ms, body);
     const struct rlog_frame frame = {.kind = TIMEKEEPER_FRAME,
                                      .head = slice_of(body, sizeof body)};
     r->callbacks.send_cb(r->callbacks.ctx, peer, &frame);
 }
 
-void
-replica_tell_time(struct replica *r)
+static void
+update_voters(struct replica *r)
 {
+    struct rlog_members members;
+    if (r->time.voter_count != 0 && r->voters_version == rlog_members_stamp(r->rlog))
+        return;
+    r->voters_version = rlog_members_stamp(r->rlog);
+    (void)rlog_newest_members(r->rlog, &members);
+    timekeeper_set_voters(&r->time, &members);
+}
+
+void
+replica_tick_clock(struct replica *r, uint64_t wall_ms)
+{
+    update_voters(r);
+    struct clock_event event = timekeeper_tick(&r->time, r->now_ms, wall_ms);
+    if (event.name != NULL) {
+        char fields[32];
+        (void)snprintf(fields, sizeof fields, "skew_ms=%lld", (long long)event.skew_ms);
+        r->callbacks.event_cb(r->callbacks.ctx, event.name, fields);
+    }
     if (r->time.sent_ms != 0 && r->now_ms - r->time.sent_ms < TIMEKEEPER_EVERY_MS)
         return;
     r->time.sent_ms = r->now_ms;
     for (uint32_t i = 0; i < r->time.count; i++)
-        tell_time(r, r->time.peers[i].id);
+        send_time(r, r->time.peers[i].id, r->now_ms);
 }
 
 static void
@@ -122,7 +113,7 @@ void
 replica_peer_up(struct replica *r, uint64_t peer, uint64_t now_ms)
 {
     timekeeper_up(&r->time, peer);
-    tell_time(r, peer); /* before the log has anything to say */
+    send_time(r, peer, now_ms); /* before the log has anything to say */
     agreement_up(&r->agreement, peer);
     tell_chain(r, peer);
     hub_peer_up(r->hub, peer);
@@ -143,7 +134,6 @@ enum status
 replica_receive(
     struct replica *r, uint64_t peer, uint8_t kind, struct blob *body, uint64_t now_ms)
 {
-    timekeeper_seen(&r->time, now_ms);
     if (kind == TIMEKEEPER_FRAME)
         return timekeeper_hear(&r->time, peer, blob_slice(body), now_ms);
     if (kind == AGREEMENT_FRAME)
@@ -152,7 +142,7 @@ replica_receive(
         return archiving_receive(r, peer, body);
     if (kind == GATEWAY_FRAME || kind == GATEWAY_LOAN_FRAME)
         return serving_receive(r, peer, kind, body, now_ms);
-    if (kind == RLOG_FRAME_VOTE) /* who gets the vote has heard the time before it */
-        tell_time(r, peer);
+    if (kind == RLOG_FRAME_VOTE) /* the candidate needs the time before it leads */
+        send_time(r, peer, now_ms);
     return rlog_receive(r->rlog, peer, kind, body, now_ms);
 }

@@ -8,7 +8,6 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
-#include "broker/clock.h"
 #include "queue/journal.h"
 #include "queue/level.h"
 #include "replica/inside.h"
@@ -64,14 +63,11 @@ stop_leading(struct replica *r)
     r->thaw_batch = 0;
     r->imaging.is_wanted = false;
     r->handover.step = HANDOVER_NONE;
+    timekeeper_follow(&r->time);
     if (was_leading) {
-        uint64_t time_ms =
-            broker_cluster_time_ms(r->broker) + (r->now_ms - r->ticked_ms);
         serving_end_reign(r);
         broker_stop_leading(r->broker);
-        state_skip(r->state, r->last_applied);  /* entries that are not commands */
-        if (r->time.known_term <= r->lead_term) /* no newer leader was heard */
-            timekeeper_note(&r->time, r->lead_term, time_ms, r->now_ms);
+        state_skip(r->state, r->last_applied); /* entries that are not commands */
         assert(r->state->applied == r->last_applied && r->state->journal == NULL);
         replica_event(r, "leader.ended", r->last_applied);
     }
@@ -88,11 +84,10 @@ try_epoch(struct replica *r)
     if (r->phase != PHASE_CLAIMING || r->last_applied < r->last_submitted ||
         !r->has_own_term)
         return;
-    uint64_t time_ms = replica_cluster_ms(r);
-    if (time_ms <= r->state->stamp_ms)
-        time_ms = r->state->stamp_ms + 1;
-    entry_begin(&entry, time_ms);
-    entry_set_behind(&entry, clock_behind_secs(time_ms, replica_latest_wall_ms(r)));
+    if (!timekeeper_can_lead(&r->time, r->now_ms))
+        return;
+    entry_begin(&entry,
+                timekeeper_lead(&r->time, r->term, r->state->stamp_ms + 1, r->now_ms));
     entry_add(&entry, &record);
     struct blob *payload = blob_copy(slice_of(entry.data, entry.size));
     bytes_fini(&entry);
@@ -114,11 +109,8 @@ begin_leading(struct replica *r)
     r->lead_count++;
     r->move_at_ms = r->now_ms + REPLICA_FIRST_MOVE_MS;
     r->last_turn_ms = r->now_ms;
-    uint64_t time_ms = replica_cluster_ms(r);
-    broker_lead(r->broker, r->now_ms, time_ms);
-    r->ticked_ms = r->now_ms;
-    timekeeper_note(&r->time, r->term, time_ms, r->now_ms);
-    r->lead_term = r->term;
+    broker_lead(r->broker, r->now_ms,
+                timekeeper_lead(&r->time, r->term, r->state->stamp_ms, r->now_ms));
     r->time.sent_ms = 0; /* the peers are told at the next turn */
     replica_event(r, "leader.serving", r->last_applied);
     serving_begin_reign(r);
@@ -152,8 +144,6 @@ apply_cb(void *ctx, const struct rlog_entry *entry)
         state_skip(r->state, entry->index);
         return;
     }
-    if (entry->index != r->epoch_index)
-        timekeeper_applied(&r->time, entry->term);
     /* What this process read from its own disk was in another's memory, and is gone. */
     if (r->phase == PHASE_CLAIMED && entry->index == r->epoch_index &&
         r->passed_on_index > r->opened_index)
@@ -220,7 +210,8 @@ replica_open(const struct replica_options *options,
     r->election_ms = options->rlog.election_ms;
     imaging_init(&r->imaging, options->snapshot_bytes);
     r->now_ms = r->last_turn_ms = now_ms;
-    r->own_wall_ms = own_wall_ms;
+    r->time.id = r->id;
+    r->time.wall = (struct clock_sample){own_wall_ms, now_ms};
     r->role = RLOG_FOLLOWER;
     r->archiving.worker = options->archive;
     r->state = state_new();
@@ -309,9 +300,7 @@ void
 replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms)
 {
     r->now_ms = now_ms;
-    r->own_wall_ms = own_wall_ms;
-    timekeeper_seen(&r->time, now_ms);
-    replica_tell_time(r);
+    replica_tick_clock(r, own_wall_ms);
     check_frozen(r, now_ms);
     r->last_turn_ms = now_ms;
     if (now_ms >= rlog_deadline(r->rlog))
@@ -322,8 +311,8 @@ replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms)
     try_epoch(r);
     broker_set_quiet(r->broker, r->imaging.is_wanted);
     if (r->phase == PHASE_LEADING && !replica_is_handing_over(r)) {
-        broker_tick(r->broker, now_ms, replica_latest_wall_ms(r));
-        r->ticked_ms = now_ms;
+        broker_set_slowed(r->broker, r->time.is_slowed);
+        broker_tick(r->broker, now_ms, timekeeper_time_ms(&r->time, now_ms));
     }
     if (r->archiving.is_active)
         archiving_watch(r);

@@ -91,7 +91,8 @@ enum status replica_receive(struct replica *r,
                             struct blob *body,
                             uint64_t now_ms) MUST_USE;
 
-/* Moves time on; the begin of a turn. */
+/* Advances time at the start of an event-loop iteration. Read own_wall_ms before now_ms:
+ * in the other order, a pause between the two readings looks like a forward step. */
 void replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms);
 /* May requests be handed in now? No while too much waits for the log or the archives,
  * an image is about to begin, or leadership is handed over. */
@@ -122,6 +123,8 @@ struct replica_status {
     uint64_t image_bytes;       /* of the one that is being taken, so far; 0: none is */
     uint64_t restores_total;    /* of others, installed since the node has started */
     uint64_t differences_total; /* peers found to have applied something else */
+    int64_t cluster_skew_ms;    /* cluster time minus the majority of the clocks */
+    int64_t node_skew_ms;       /* this node's wall clock minus cluster time */
 };
 void replica_get_status(const struct replica *r, struct replica_status *ret_status);
 /* Returns true if this node leads, or if its gateway can reach the leader. */

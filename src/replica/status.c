@@ -17,6 +17,8 @@ replica_get_status(const struct replica *r, struct replica_status *ret_status)
     ret_status->image_bytes = r->imaging.image != NULL ? r->imaging.bytes + 1 : 0;
     ret_status->restores_total = r->restore.total;
     ret_status->differences_total = r->agreement.differences_total;
+    ret_status->cluster_skew_ms = timekeeper_cluster_skew_ms(&r->time, r->now_ms);
+    ret_status->node_skew_ms = timekeeper_node_skew_ms(&r->time, r->now_ms);
 }
 
 bool

@@ -111,6 +111,9 @@ event_cb(void *ctx, const char *event, const char *fields)
     (void)ctx;
     if (strcmp(event, "archive.shed") == 0)
         log_limited(LOG_WARN, event, "%s", fields);
+    else if (strcmp(event, "clock.skewed") == 0 || strcmp(event, "clock.slowed") == 0 ||
+             strcmp(event, "clock.stepped") == 0)
+        log_event(LOG_WARN, event, "%s", fields);
     else
         log_event(strcmp(event, "chain.differs") == 0 ? LOG_ERROR : LOG_INFO, event,
                   "%s", fields);

@@ -141,8 +141,9 @@ turn_cb(uv_prepare_t *prepare)
     struct node *n = prepare->data;
     if (n->is_failed)
         return;
+    uint64_t wall_ms = node_wall_ms(); /* first, as replica_tick() requires */
     uint64_t now = node_now_ms();
-    replica_tick(n->replica, now, node_wall_ms());
+    replica_tick(n->replica, now, wall_ms);
     handle_passwords(n, now);
     handle_mail(n);
     handle_passwords(n, now); /* logins that came with the mail */

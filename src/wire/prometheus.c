@@ -105,6 +105,13 @@ prom_seconds_of_ms(struct prom *p, uint64_t ms)
 }
 
 void
+prom_signed_seconds_of_ms(struct prom *p, int64_t ms)
+{
+    end_labels(p);
+    bytes_printf(p->out, "%.3f\n", (double)ms / MS_PER_SECOND);
+}
+
+void
 prom_seconds_of_us(struct prom *p, uint64_t us)
 {
     end_labels(p);

@@ -40,6 +40,7 @@ void prom_label_u64(struct prom *p, const char *key, uint64_t value);
 void prom_u64(struct prom *p, uint64_t value);
 void prom_i64(struct prom *p, int64_t value);
 void prom_seconds_of_ms(struct prom *p, uint64_t ms);
+void prom_signed_seconds_of_ms(struct prom *p, int64_t ms);
 void prom_seconds_of_us(struct prom *p, uint64_t us);
 
 /* A family of one sample without labels. */

@@ -83,7 +83,7 @@ test("A1 has the life of a key and of a subscription, and no secret", () => {
 test("A1 shows a login only its queue, and says what is wrong with a question", async () => {
   const admin = await cluster.admin();
   assert.deepEqual([...new Set((await admin.ask({ cmd: "audit" })).events.map((e) => e.name))], ["demo"]);
-  for (const bad of [{ after: -1 }, { count: 1001 }, { name: "" }, { name: "x".repeat(121) }, { to_ms: "now" }, { subscribe: 1 }, { subscribe: true, name: "demo" }])
+  for (const bad of [{ after: -1 }, { count: 1001 }, { name: "" }, { name: "x".repeat(121) }, { to_ms: "now" }, { from_ms: 2000, to_ms: 1000 }, { subscribe: 1 }, { subscribe: true, name: "demo" }])
     assert.equal((await admin.ask({ cmd: "notices", ...bad })).code, 650, JSON.stringify(bad));
   assert.throws(() => lines("audit", "--from", "noon"), /take a time like/);
   assert.throws(() => lines("audit", "--after", "x"), /number of an event/);

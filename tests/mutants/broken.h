@@ -54,7 +54,6 @@ enum broken {
     BROKEN_FLAG,   /* broker: entries say written where they need synced */
     BROKEN_EARLY,  /* broker: replies leave before what they rest on is committed */
     BROKEN_READ,   /* broker: what an administrator reads rests on nothing */
-    BROKEN_CLOCK,  /* broker: cluster time follows a jump of the wall clock */
     BROKEN_UNDO,   /* queue: changes of sessions are not taken back */
     BROKEN_TWICE,  /* queue: one record of an entry is applied twice */
     BROKEN_HOLD,   /* queue: a hold is dropped at failover */
@@ -90,6 +89,13 @@ enum broken {
     BROKEN_TAKE,    /* what is taken leaves before the commit */
     BROKEN_TTL,     /* a time to live counts double */
     BROKEN_REASON,  /* only the leader keeps a reason */
+
+    BROKEN_CLOCK, /* the cluster clock; tests/sim/mutant.c describes these */
+    BROKEN_CLOCK_START,
+    BROKEN_CLOCK_STEP,
+    BROKEN_CLOCK_SLOW,
+    BROKEN_CLOCK_BACK,
+    BROKEN_CLOCK_RESTART,
 
     BROKEN_FILTER, /* these are of topics: tests/sim/mutant.c says what they do */
     BROKEN_RESTAMP,

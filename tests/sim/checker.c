@@ -359,10 +359,9 @@ checker_redriven(struct sim *s, struct known *m)
 
 /* --- what leaves --- */
 
-/* By cluster time, and by the time that has really passed. Cluster time is slewed a
- * little; a node that has just started takes it from its peers, whose frames are late,
- * and after a restart of all there is nothing better than the wall clocks, which
- * disagree. */
+/* Checks a delay against cluster time and against the time that has really passed. Cluster
+ * time follows the majority of the wall clocks, and a node that has just started takes it
+ * from frames that may be late. */
 static void
 check_delay(struct sim *s,
             const struct broker *b,
@@ -370,13 +369,12 @@ check_delay(struct sim *s,
             const struct delivery *d)
 {
     uint64_t delay_us = 1000000ull * m->fields.delay_secs;
-    uint64_t slack_us = 20000 + delay_us / 1000;
+    uint64_t slack_us = 20000 + sim_clock_gain_us(s);
     if (d->fields.received_ms + delay_us / 1000 > broker_cluster_time_ms(b))
         sim_violation(s, "not-early: m%llu has a delay of %u s",
                       (unsigned long long)m->key, m->fields.delay_secs);
     if (s->has_restarted)
-        slack_us +=
-            LATE_FRAME_US + (uint64_t)(s->skew_most_ms - s->skew_least_ms) * 1000;
+        slack_us += LATE_FRAME_US;
     if (s->now_us + slack_us < m->sent_us + delay_us)
         sim_violation(
             s, "not-early: m%llu has a delay of %u s and was published %llu us ago",

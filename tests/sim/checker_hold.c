@@ -215,7 +215,7 @@ has_expired(const struct sim *s, const struct sim_conn *old)
     if (s->is_newest && old->heard_reign < s->reign_count &&
         s->reigns[old->heard_reign + 1].began_us < saved_us)
         saved_us = s->reigns[old->heard_reign + 1].began_us;
-    return s->now_us > saved_us + limit_us;
+    return s->now_us + sim_clock_gain_us(s) > saved_us + limit_us;
 }
 
 /* A resume was refused with 109. May it be? */

@@ -101,10 +101,8 @@ stay_event(struct sim *s, struct sim_node *n, const char *event, const char *fie
 static bool
 is_late(const struct sim *s, const struct sim_conn *c, uint64_t limit_us)
 {
-    uint64_t slack_us =
-        LATE_FRAME_US + (uint64_t)(s->skew_most_ms - s->skew_least_ms) * 1000;
     return c->heard_reign < s->reign_count &&
-           s->now_us + (s->has_restarted ? slack_us : LATE_FRAME_US) >
+           s->now_us + LATE_FRAME_US + sim_clock_gain_us(s) >
                sim_reign_over_us(s, c->heard_reign) + limit_us;
 }
 

@@ -6,6 +6,7 @@ check_PROGRAMS += tests/sim/holdfast-sim
 tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/archive.c tests/unit/archive/memfiles.c tests/unit/archive/memfiles.h \
 	tests/sim/checker.c tests/sim/checker.h \
+	tests/sim/checker_clock.c \
 	tests/sim/checker_hold.c \
 	tests/sim/checker_links.c \
 	tests/sim/checker_order.c \
@@ -33,6 +34,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/link.c \
 	tests/sim/main.c \
 	tests/sim/mutant.c tests/sim/mutant.h \
+	tests/sim/mutant_clock.c \
 	tests/sim/mutant_links.c \
 	tests/sim/mutant_pull.c \
 	tests/sim/mutant_stay.c \
@@ -59,7 +61,8 @@ tests_sim_holdfast_sim_CPPFLAGS = $(AM_CPPFLAGS) \
 	-DRLOG_APPLY_ENTRIES=64 -DRLOG_APPLY_BYTES=32768u \
 	-DLIMIT_LOAN_BYTES=128 -DLIMIT_CHANNEL_BYTES=4096u -DLIMIT_CHANNEL_FRAME_BYTES=512u
 tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
-	-Wl,--wrap=broker_take_batch,--wrap=reply_id,--wrap=batch_barrier,--wrap=clock_tick \
+	-Wl,--wrap=broker_take_batch,--wrap=reply_id,--wrap=batch_barrier \
+	-Wl,--wrap=clock_tick,--wrap=timekeeper_tick,--wrap=timekeeper_lead \
 	-Wl,--wrap=journal_note,--wrap=state_apply,--wrap=state_epoch,--wrap=queue_publish \
 	-Wl,--wrap=message_to_dlq,--wrap=session_end,--wrap=image_loader_finish \
 	-Wl,--wrap=message_lease,--wrap=message_redrive,--wrap=queue_create,--wrap=dedup_find \

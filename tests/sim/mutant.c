@@ -10,6 +10,11 @@
     "0 durable - 3000 2, 2000 mark leader, 2000 isolate m2 3000, 2600 flip m1 100, "   \
     "2600/installed kill m0 8000, 2600/installed uncut -"
 
+/* All nodes are down for 8 hours. Two return, one of them with a stale clock. */
+#define PLAN_STALE_CLOCK                                                               \
+    "2000 kill n1 500, 2000 kill n2 500, 2000 kill n3 4000, 2100 jump n2 0 28800000, " \
+    "2100 jump n3 0 28800000, 5000 jump n1 0 28800000"
+
 /* One follower after the other does not hear its leader, which then dies. */
 #define PLAN_UNHEARD                                                                   \
     "1500 cut leader>f1 250, 1750 kill leader 100, 3000 cut leader>f1 250, "           \
@@ -144,9 +149,6 @@ static const struct mutant mutants[] = {
      .what = "an administrator's read rests on nothing",
      .broken = BROKEN_READ,
      .plan = "0 durable - 9000 0, 500 sluggish all 9000 200"},
-    {.name = "clock",
-     .what = "cluster time follows a jump of the wall clock",
-     .broken = BROKEN_CLOCK},
     {.name = "undo",
      .what = "changes of sessions are not taken back",
      .broken = BROKEN_UNDO},
@@ -232,6 +234,35 @@ static const struct mutant mutants[] = {
     {.name = "body",
      .what = "a snapshot has a wrong byte in a body",
      .broken = BROKEN_BODY},
+    /* The cluster clock. */
+    {.name = "clock",
+     .what = "cluster time follows the leader's clock alone",
+     .broken = BROKEN_CLOCK,
+     .plan = "2000 jump leader 0 3600000"},
+    {.name = "clock-start",
+     .what = "a new leader starts from its own clock",
+     .broken = BROKEN_CLOCK_START,
+     .plan = "0 jump n1 0 3600000, 2000 kill all 300, 4000 kill all 300"},
+    {.name = "clock-stale",
+     .what = "cluster time stays behind after a stale clock is corrected",
+     .broken = BROKEN_CLOCK_STEP,
+     .plan = PLAN_STALE_CLOCK},
+    {.name = "clock-step",
+     .what = "cluster time ignores a forward step of all clocks",
+     .broken = BROKEN_CLOCK_STEP,
+     .plan = "3000 jump all 0 28800000"},
+    {.name = "clock-slow",
+     .what = "cluster time keeps its speed when it is ahead of all clocks",
+     .broken = BROKEN_CLOCK_SLOW,
+     .plan = "3000 jump all 0 -60000"},
+    {.name = "clock-back",
+     .what = "cluster time goes back when it is ahead of all clocks",
+     .broken = BROKEN_CLOCK_BACK,
+     .plan = "3000 jump all 0 -60000"},
+    {.name = "clock-restart",
+     .what = "each restart of all nodes loses the length of the outage",
+     .broken = BROKEN_CLOCK_RESTART,
+     .plan = "2000 kill all 1500, 5000 kill all 1500, 8000 kill all 1500"},
     /* Topics. */
     {.name = "filter",
      .what = "what comes from the archive passes any filter",

@@ -2,7 +2,6 @@
  * the parts of the real code (--wrap, files.mk): a call of NAME comes to __wrap_NAME,
  * and __real_NAME is the real one. Without a mutant each passes on what it is given. */
 #include "broker/batch.h"
-#include "broker/clock.h"
 #include "broker/effects.h"
 #include "broker/inside.h"
 #include "mutant.h"
@@ -64,17 +63,6 @@ __wrap_batch_barrier(struct broker *b)
     if (mutant_breaks(BROKEN_READ) && !b->is_held)
         return TAG_NONE;
     return __real_batch_barrier(b);
-}
-
-void __real_clock_tick(struct clock *c, uint64_t now_ms, uint64_t wall_ms);
-void __wrap_clock_tick(struct clock *c, uint64_t now_ms, uint64_t wall_ms);
-
-void
-__wrap_clock_tick(struct clock *c, uint64_t now_ms, uint64_t wall_ms)
-{
-    if (mutant_breaks(BROKEN_CLOCK) && wall_ms > c->time_ms)
-        c->time_ms = wall_ms;
-    __real_clock_tick(c, now_ms, wall_ms);
 }
 
 void __real_batch_add_session(struct broker *b,

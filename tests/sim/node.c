@@ -18,8 +18,7 @@ sim_node_now_ms(const struct sim *s)
 static uint64_t
 wall_ms(const struct sim *s, const struct sim_node *n)
 {
-    return (uint64_t)(INT64_C(1790000000000) + (int64_t)(s->now_us / 1000) +
-                      n->clock_skew_ms);
+    return sim_true_ms(s) + (uint64_t)n->clock_skew_ms;
 }
 
 static void
@@ -46,7 +45,7 @@ begin_reign(struct sim *s, struct sim_node *n)
         .began_ms = broker_cluster_time_ms(replica_broker(n->replica))};
     s->counts.reigns++;
     sim_log(s, "n%u cluster time is %lld ms behind", n->id,
-            (long long)(1790000000000 + s->now_us / 1000) -
+            (long long)sim_true_ms(s) -
                 (long long)broker_cluster_time_ms(replica_broker(n->replica)));
     sim_trigger(s, TRIGGER_SERVING, n->id, 0);
 }
@@ -412,6 +411,7 @@ turn(struct sim *s, struct sim_node *n)
     replica_tick(n->replica, sim_node_now_ms(s), wall_ms(s, n));
     if (n->is_dying)
         return;
+    sim_check_clock(s, n);
     create_queue(s, n);
     take_requests(s, n);
     replica_end_turn(n->replica, sim_node_now_ms(s));

@@ -350,12 +350,30 @@ change(struct maker *k)
     k->now_ms += range(k, 200, 1500);
 }
 
+/* All clocks step by the same amount. In half of the cases that happens during an outage,
+ * and one node's clock follows only some time after the restart. */
+static void
+step_clocks(struct maker *k)
+{
+    int64_t skew_ms = a_jump(k);
+    uint64_t down = chance(k, 500) ? range(k, 20, 1500) : 0;
+    uint64_t stale = down != 0 ? range(k, 1, k->options->nodes) : 0;
+    for (uint64_t i = 1; i <= k->options->nodes; i++) {
+        if (down != 0)
+            put(k, 0, FAULT_KILL, node(i), down + (chance(k, 300) ? down_ms(k) : 0));
+        uint64_t after_ms = i == stale ? down + range(k, 500, 3000) : 0;
+        put(k, after_ms, FAULT_JUMP, node(i), 0)->value = skew_ms;
+    }
+    k->now_ms += down;
+}
+
 enum script {
     SCRIPT_SQUEEZE,
     SCRIPT_LAG,
     SCRIPT_UPSET,
     SCRIPT_FORGET,
     SCRIPT_CHANGE,
+    SCRIPT_CLOCKS,
     SCRIPT_MANY,
 };
 
@@ -379,6 +397,9 @@ put_kind(struct maker *k, uint32_t kind)
         break;
     case SCRIPT_CHANGE:
         change(k);
+        break;
+    case SCRIPT_CLOCKS:
+        step_clocks(k);
         break;
     case SCRIPT_MANY:
         kill_some(k);
@@ -405,6 +426,9 @@ weight(const struct plan_options *o, uint32_t kind)
         return 0;
     if (kind == FAULT_UNCUT)
         return 5;
+    /* Most seeds keep their clocks, because a step weakens the checks of real time. */
+    if (kind == FAULT_KIND_COUNT + SCRIPT_CLOCKS)
+        return x < 6 ? 0 : x;
     if (kind == FAULT_TRANSFER)
         return x;
     if (kind >= FAULT_KIND_COUNT)

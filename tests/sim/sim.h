@@ -130,6 +130,7 @@ struct sim_reign {
     uint64_t ended_us; /* 0: it goes on */
     uint64_t term;
     uint64_t began_ms; /* by cluster time */
+    uint64_t last_ms;  /* cluster time at its last tick */
     bool has_copied;   /* it was asked to publish to the copy queue */
 };
 
@@ -151,6 +152,7 @@ struct sim_node {
     uint64_t paused_until_us;
     uint64_t backlog_us;   /* until then it works on what came while it was stopped */
     int64_t clock_skew_ms; /* of the wall clock */
+    int64_t max_skew_ms;   /* the largest that it has had */
     uint64_t known_leader;
     uint64_t members_index; /* the last that it is known to have applied */
     uint64_t seen_applied;  /* oracle.c */
@@ -177,6 +179,16 @@ struct sim_node {
     bool is_told_gone;    /* of that, since its last turn */
 };
 
+/* The state of checker_clock.c. An offset is a clock's time minus the true time. */
+struct sim_clock_check {
+    int64_t min_skew_ms;   /* the smallest offset that any wall clock has had */
+    int64_t max_offset_ms; /* the largest that a majority of the clocks has justified */
+    uint64_t stable_us;    /* since when the leader and the voters are undisturbed */
+    uint64_t stable_reign; /* that leader's epoch */
+    uint64_t stable_members;  /* and its rlog_members_stamp() */
+    int64_t stable_offset_ms; /* the offset of cluster time at stable_us */
+};
+
 struct sim {
     struct sim_options options;
     uint64_t now_us;
@@ -199,8 +211,7 @@ struct sim {
     uint32_t queue_node;
     uint64_t machine_crashes; /* and what is like one */
     uint64_t grace_ms;        /* of the restart gate, MODE_CHAOS */
-    int64_t skew_least_ms;    /* of all wall clocks, ever */
-    int64_t skew_most_ms;
+    struct sim_clock_check clock;
     uint64_t served_us; /* the last time somebody did, or nobody could be expected to */
     bool has_restarted; /* a node has, or has installed a snapshot */
     bool is_busy;       /* this seed: many publishes */
@@ -232,7 +243,6 @@ uint64_t sim_random(struct sim *s);
 uint64_t sim_range(struct sim *s, uint64_t least, uint64_t most);
 bool sim_chance(struct sim *s, uint32_t permille);
 void sim_push(struct sim *s, uint64_t at_us, const struct sim_event *event);
-void sim_node_set_clock(struct sim *s, struct sim_node *n, int64_t skew_ms);
 /* A line of the trace: of a node, or (sim_say) of a client. */
 void sim_log(struct sim *s, const char *format, ...) PRINTF_LIKE(2, 3);
 void sim_say(struct sim *s, const char *format, ...) PRINTF_LIKE(2, 3);
@@ -247,6 +257,19 @@ struct sim_result {
 };
 /* Runs one seed to its end in this process, which ran none before. */
 void sim_run(const struct sim_options *options, struct sim_result *ret_result);
+
+/* checker_clock.c */
+/* Returns the true UNIX time. */
+uint64_t sim_true_ms(const struct sim *s);
+/* Sets the node's wall clock to the true time plus skew_ms. */
+void sim_node_set_clock(struct sim *s, struct sim_node *n, int64_t skew_ms);
+/* Returns how much cluster time may have gained on the true time, because the clocks
+ * differ or a majority of them has moved. */
+uint64_t sim_clock_gain_us(const struct sim *s);
+/* Checks the bounds and the monotonicity of cluster time after a node's tick. */
+void sim_check_clock(struct sim *s, const struct sim_node *n);
+/* Checks that cluster time converges after the faults have ended. Call it periodically. */
+void sim_check_convergence(struct sim *s);
 
 /* disk.c, snapshots in disk_snapshot.c */
 struct sim_disk *sim_disk_new(struct sim *s, uint32_t node);

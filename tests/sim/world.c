@@ -216,6 +216,7 @@ dispatch(struct sim *s, struct sim_event *e)
         break;
     case EVENT_CHECK:
         checker_look(s->checker, s);
+        sim_check_convergence(s);
         break;
     case EVENT_HEAL:
         sim_heal(s);
@@ -223,16 +224,6 @@ dispatch(struct sim *s, struct sim_event *e)
     case EVENT_END:
         break;
     }
-}
-
-void
-sim_node_set_clock(struct sim *s, struct sim_node *n, int64_t skew_ms)
-{
-    n->clock_skew_ms = skew_ms;
-    if (skew_ms < s->skew_least_ms)
-        s->skew_least_ms = skew_ms;
-    if (skew_ms > s->skew_most_ms)
-        s->skew_most_ms = skew_ms;
 }
 
 static void

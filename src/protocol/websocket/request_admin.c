@@ -181,7 +181,8 @@ read_event_filter(struct request_parser *p, struct event_query *query)
         memcpy(query->name, name.data, name.size);
     }
     return read_optional(p, "from_ms", &query->from_ms) &&
-           read_optional(p, "to_ms", &query->to_ms);
+           read_optional(p, "to_ms", &query->to_ms) &&
+           (query->to_ms == 0 || query->from_ms < query->to_ms);
 }
 
 static bool

@@ -16,7 +16,7 @@ start(void)
     clock_start(&c, 1000, START_MS, START_MS - 500);
 }
 
-START_TEST(time_goes_with_the_monotonic_clock)
+START_TEST(time_never_goes_back)
 {
     start();
     clock_tick(&c, 1250, START_MS + 250);
@@ -27,49 +27,22 @@ START_TEST(time_goes_with_the_monotonic_clock)
 }
 END_TEST
 
-START_TEST(a_jump_of_the_wall_clock_only_slews)
+START_TEST(a_tick_returns_the_size_of_a_forward_step)
 {
     start();
-    uint64_t day = 86400000;
-    for (uint64_t i = 1; i <= 600; i++)
-        clock_tick(&c, 1000 + 100 * i, START_MS + 100 * i + day);
-    ck_assert_uint_eq(c.time_ms, START_MS + 60000 + 60000 / CLOCK_SLEW_PARTS);
-    uint64_t before = c.time_ms;
-    for (uint64_t i = 601; i <= 1200; i++)
-        clock_tick(&c, 1000 + 100 * i, START_MS - day);
-    ck_assert_uint_eq(c.time_ms, before + 60000 - 60000 / CLOCK_SLEW_PARTS);
+    ck_assert_uint_eq(clock_tick(&c, 1100, START_MS + 100), 0);
+    ck_assert_uint_eq(clock_tick(&c, 1200, START_MS + 150), 0);
+    ck_assert_uint_eq(clock_tick(&c, 1300, START_MS + 9250), 9000);
 }
 END_TEST
 
-START_TEST(the_slew_ends_at_the_wall_clock)
-{
-    start();
-    for (uint64_t i = 1; i <= 10000; i++)
-        clock_tick(&c, 1000 + 10 * i, START_MS + 10 * i + 7);
-    ck_assert_uint_eq(c.time_ms, START_MS + 100007);
-}
-END_TEST
-
-START_TEST(slewing_back_never_goes_back)
-{
-    start();
-    clock_tick(&c, 1000 + 1999, 0);
-    uint64_t before = c.time_ms;
-    for (uint64_t i = 1; i <= 5000; i++) {
-        clock_tick(&c, 1000 + 1999 + i, 0);
-        ck_assert_uint_ge(c.time_ms, before);
-        before = c.time_ms;
-    }
-}
-END_TEST
-
-START_TEST(deadlines_are_at_most_a_little_early)
+START_TEST(deadlines_convert_to_monotonic_time)
 {
     start();
     ck_assert_uint_eq(clock_to_mono(&c, START_MS), 1000);
     ck_assert_uint_eq(clock_to_mono(&c, START_MS - 1), 1000);
     ck_assert_uint_eq(clock_to_mono(&c, START_MS + 1), 1001);
-    ck_assert_uint_eq(clock_to_mono(&c, START_MS + 10000), 11000 - 5);
+    ck_assert_uint_eq(clock_to_mono(&c, START_MS + 10000), 11000);
     ck_assert_uint_eq(clock_to_mono(&c, UINT64_MAX) > 1000, 1);
 }
 END_TEST
@@ -102,19 +75,6 @@ START_TEST(ids_start_above_the_floor)
 }
 END_TEST
 
-START_TEST(seconds_behind_are_rounded_up_and_bounded)
-{
-    ck_assert_uint_eq(clock_behind_secs(START_MS, START_MS), 0);
-    ck_assert_uint_eq(clock_behind_secs(START_MS + 9000, START_MS), 0); /* ahead */
-    ck_assert_uint_eq(clock_behind_secs(START_MS, START_MS + 1), 1);
-    ck_assert_uint_eq(clock_behind_secs(START_MS, START_MS + 1000), 1);
-    ck_assert_uint_eq(clock_behind_secs(START_MS, START_MS + 1001), 2);
-    ck_assert_uint_eq(clock_behind_secs(START_MS, START_MS + 65534000), 65534);
-    ck_assert_uint_eq(clock_behind_secs(START_MS, START_MS + 65534001), 65535);
-    ck_assert_uint_eq(clock_behind_secs(0, START_MS), 65535);
-}
-END_TEST
-
 static void
 fill_ones(void *ctx, void *out, size_t size)
 {
@@ -144,14 +104,11 @@ suite_clock(void)
 {
     Suite *suite = suite_create("clock");
     TCase *tc = tcase_create("clock");
-    tcase_add_test(tc, time_goes_with_the_monotonic_clock);
-    tcase_add_test(tc, a_jump_of_the_wall_clock_only_slews);
-    tcase_add_test(tc, the_slew_ends_at_the_wall_clock);
-    tcase_add_test(tc, slewing_back_never_goes_back);
-    tcase_add_test(tc, deadlines_are_at_most_a_little_early);
+    tcase_add_test(tc, time_never_goes_back);
+    tcase_add_test(tc, a_tick_returns_the_size_of_a_forward_step);
+    tcase_add_test(tc, deadlines_convert_to_monotonic_time);
     tcase_add_test(tc, ids_grow_within_a_millisecond_and_past_its_counter);
     tcase_add_test(tc, ids_start_above_the_floor);
-    tcase_add_test(tc, seconds_behind_are_rounded_up_and_bounded);
     tcase_add_test(tc, random_bits_come_from_the_callers_source);
     suite_add_tcase(suite, tc);
     return suite;

@@ -161,6 +161,20 @@ START_TEST(who_waits_gets_nothing_when_the_time_is_up_or_the_connection_is_gone)
 }
 END_TEST
 
+START_TEST(a_long_poll_keeps_its_real_length_while_cluster_time_is_slowed)
+{
+    set_setting(&w, SETTING_WAIT_SECS, 20);
+    broker_set_slowed(w.b, true);
+    ck_assert_ptr_null(ask(&w, call_about(CALL_RECEIVE, 5, 1)));
+    world_tick(&w, 9999);
+    ck_assert_ptr_null(answered(&w));
+    world_tick(&w, 1);
+    struct call *reply = answered(&w);
+    ck_assert_ptr_nonnull(reply);
+    parcel_free(&reply->parcel);
+}
+END_TEST
+
 START_TEST(a_queue_that_goes_answers_who_waits)
 {
     uint64_t batch;
@@ -474,6 +488,7 @@ suite_lease(void)
                    who_waits_is_served_when_a_message_comes_a_delay_or_a_lease_ends);
     tcase_add_test(
         tc, who_waits_gets_nothing_when_the_time_is_up_or_the_connection_is_gone);
+    tcase_add_test(tc, a_long_poll_keeps_its_real_length_while_cluster_time_is_slowed);
     tcase_add_test(tc, a_queue_that_goes_answers_who_waits);
     tcase_add_test(tc, a_queue_that_goes_answers_who_purges_it);
     tcase_add_test(tc, what_is_given_back_is_not_renewed);

@@ -344,6 +344,16 @@ START_TEST(an_unused_queue_stays_while_it_has_a_message)
 }
 END_TEST
 
+START_TEST(a_step_of_cluster_time_does_not_make_a_queue_unused)
+{
+    set_setting(&w, SETTING_DELETE_UNUSED_SECS, 2 * 3600);
+    detach(PUBLISHER, 0);
+    broker_tick(w.b, w.now_ms, broker_cluster_time_ms(w.b) + 8 * 3600 * 1000);
+    ck_assert(is_there_after("demo", 1));
+    ck_assert(!is_there_after("demo", 3));
+}
+END_TEST
+
 START_TEST(links_that_end_together_give_back_over_several_turns)
 {
     enum { LINKS = 3 * TURN_RELEASE / LIMIT_CAPACITY };
@@ -406,6 +416,7 @@ suite_link(void)
     tcase_add_test(tc, each_request_of_a_refused_link_is_answered);
     tcase_add_test(tc, a_queue_comes_when_used_and_goes_a_day_after_its_last_use);
     tcase_add_test(tc, an_unused_queue_stays_while_it_has_a_message);
+    tcase_add_test(tc, a_step_of_cluster_time_does_not_make_a_queue_unused);
     tcase_add_test(tc, links_that_end_together_give_back_over_several_turns);
     tcase_add_test(tc, what_is_taken_needs_room_in_its_queue_until_it_is_sent);
     suite_add_tcase(suite, tc);

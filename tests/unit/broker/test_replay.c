@@ -74,6 +74,23 @@ START_TEST(P2_a_range_has_its_beginning_and_not_its_end)
 }
 END_TEST
 
+START_TEST(a_replay_is_rejected_if_its_range_is_reversed_after_clamping)
+{
+    archive(1);
+    n.w.wall_ms += 8 * HOUR_MS; /* cluster time has not followed yet */
+    world_tick(&n.w, 1);
+    uint64_t now_ms = broker_cluster_time_ms(n.w.b);
+    struct run_spec spec = {.kind = RUN_REPLAY, .from_ms = now_ms + 500};
+    ck_assert_uint_eq(news_start(&n, spec), FAILURE_RANGE);
+    spec.before_ms = now_ms + HOUR_MS;
+    ck_assert_uint_eq(news_start(&n, spec), FAILURE_RANGE);
+    spec.from_ms = spec.before_ms = now_ms;
+    ck_assert_uint_eq(news_start(&n, spec), FAILURE_RANGE);
+    spec.before_ms = 0;
+    ck_assert_uint_eq(news_start(&n, spec), 0);
+}
+END_TEST
+
 START_TEST(P4_a_replay_waits_for_a_message_that_is_still_there)
 {
     archive(1);
@@ -381,6 +398,7 @@ suite_replay(void)
     TCase *tc = tcase_create("replay");
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, P2_a_range_has_its_beginning_and_not_its_end);
+    tcase_add_test(tc, a_replay_is_rejected_if_its_range_is_reversed_after_clamping);
     tcase_add_test(tc, P4_a_replay_waits_for_a_message_that_is_still_there);
     tcase_add_test(tc, an_old_handle_does_not_act_on_the_replayed_copy);
     tcase_add_test(tc, P5_a_replay_leaves_room_for_new_messages);

@@ -89,7 +89,7 @@ world_tick(struct world *w, uint64_t ms)
 {
     w->now_ms += ms;
     w->wall_ms += ms;
-    broker_tick(w->b, w->now_ms, w->wall_ms);
+    broker_tick(w->b, w->now_ms, broker_cluster_time_ms(w->b) + ms);
 }
 
 const struct world_entry *

@@ -124,23 +124,116 @@ START_TEST(an_outage_of_the_whole_cluster_counts)
 }
 END_TEST
 
-/* All clocks are set a minute ahead, while delays are running. */
-START_TEST(what_the_clocks_were_ahead_before_an_outage_stays)
+#define HOUR_MS INT64_C(3600000)
+
+/* Returns cluster time minus the true time. */
+static int64_t
+time_error_ms(struct three *t)
+{
+    const struct one *leader = three_leader(t);
+    return (int64_t)(cluster_time(leader) - three_wall(t));
+}
+
+#define assert_time_error(t, expected_ms, tolerance_ms)                                \
+    ck_assert_int_le(llabs(time_error_ms(t) - (expected_ms)), tolerance_ms)
+
+static void
+set_all_clocks(struct three *t, int64_t skew_ms)
+{
+    for (int i = 0; i < NODES; i++)
+        t->nodes[i].skew_ms = skew_ms;
+}
+
+/* The third node stays down, so the stale clock is one of only two. */
+START_TEST(cluster_time_recovers_when_a_stale_clock_is_corrected_after_an_outage)
 {
     struct three t;
     three_start(&t);
     (void)three_leader(&t);
+    t.nodes[0].skew_ms = -8 * HOUR_MS;
+    t.only = 1 + (uint64_t)_i;
+    reopen_all_after(&t, 8 * HOUR_MS);
+    t.nodes[2].has_failed = true;
+    ck_assert_int_le(time_error_ms(&t), 0);
     three_run(&t, 3000);
-    for (int i = 0; i < NODES; i++)
-        t.nodes[i].skew_ms = 60000;
-    three_run(&t, 3000);
-    for (int round = 1; round <= 3; round++) {
-        reopen_all_after(&t, 600000);
-        const struct one *leader = three_leader(&t);
-        ck_assert_uint_le(cluster_time(leader), three_wall(&t) + 50);
-        ck_assert_uint_ge(cluster_time(leader), three_wall(&t) - 4000);
-        three_run(&t, 3000);
+    t.nodes[0].skew_ms = 0;
+    three_run(&t, 10000);
+    assert_time_error(&t, 0, 5);
+    three_end(&t);
+}
+END_TEST
+
+START_TEST(cluster_time_follows_when_all_clocks_step_forward)
+{
+    struct three t;
+    three_start(&t);
+    (void)three_leader(&t);
+    set_all_clocks(&t, 8 * HOUR_MS);
+    three_run(&t, 10000);
+    assert_time_error(&t, 8 * HOUR_MS, 5);
+    three_end(&t);
+}
+END_TEST
+
+START_TEST(cluster_time_runs_slower_until_clocks_that_stepped_back_catch_up)
+{
+    struct three t;
+    three_start(&t);
+    const struct one *leader = three_leader(&t);
+    set_all_clocks(&t, -20000);
+    for (int i = 0; i < 600; i++) {
+        uint64_t before_ms = cluster_time(leader);
+        three_run(&t, 100);
+        ck_assert_uint_ge(cluster_time(leader), before_ms + 50);
     }
+    assert_time_error(&t, -20000, 5);
+    three_end(&t);
+}
+END_TEST
+
+START_TEST(full_restarts_accumulate_no_error)
+{
+    struct three t;
+    three_start(&t);
+    (void)three_leader(&t);
+    set_all_clocks(&t, 300);
+    for (int round = 0; round < 10; round++) {
+        three_run(&t, 1500);
+        (void)broker_barrier(replica_broker(three_leader(&t)->replica));
+        reopen_all_after(&t, 5000);
+        (void)three_leader(&t);
+    }
+    assert_time_error(&t, 300, 5);
+    three_end(&t);
+}
+END_TEST
+
+/* Node 1 leads. Either it or node 2 has the wrong clock, and node 3 stops. */
+START_TEST(two_clocks_that_disagree_do_not_move_cluster_time)
+{
+    struct three t;
+    three_start(&t);
+    t.only = 1;
+    (void)three_leader(&t);
+    t.nodes[2].has_failed = true;
+    t.nodes[_i % 2].skew_ms = _i < 2 ? HOUR_MS : -HOUR_MS;
+    replica_peer_down(t.nodes[0].replica, 3, true, t.now_ms);
+    three_run(&t, 30000);
+    assert_time_error(&t, 0, 5);
+    three_end(&t);
+}
+END_TEST
+
+/* Node 1 becomes the first leader. In the last cases node 3 has not started yet. */
+START_TEST(one_wrong_clock_does_not_set_the_time_of_a_new_cluster)
+{
+    struct three t;
+    three_start(&t);
+    three_drop_frames(&t);
+    t.only = 1;
+    t.nodes[_i % 2].skew_ms = _i / 2 == 1 ? -HOUR_MS : HOUR_MS;
+    t.nodes[2].has_failed = _i >= 4;
+    assert_time_error(&t, 0, 5);
     three_end(&t);
 }
 END_TEST
@@ -151,19 +244,20 @@ START_TEST(a_node_that_was_restarted_knows_the_time_of_a_quiet_cluster)
     struct three t;
     three_start(&t);
     struct one *old = three_leader(&t);
-    for (int i = 0; i < NODES; i++)
-        t.nodes[i].skew_ms = 60000;
+    set_all_clocks(&t, -HOUR_MS); /* so that the clocks do not reveal cluster time */
     three_run(&t, 600000);
     struct one *next = &t.nodes[old->id % NODES];
     one_reopen(next);
     three_run(&t, 3000);
+    uint64_t last_ms = cluster_time(old);
+    uint64_t deposed_ms = t.now_ms;
     t.only = next->id;
     depose(&t, old);
     for (int ms = 0; ms < 5000 && !next->is_serving; ms++)
         three_run(&t, 1);
     ck_assert(next->is_serving);
-    ck_assert_uint_le(cluster_time(next), three_wall(&t) + 400);
-    ck_assert_uint_ge(cluster_time(next), three_wall(&t) - 100);
+    ck_assert_uint_le(cluster_time(next), last_ms + (t.now_ms - deposed_ms) + 505);
+    ck_assert_uint_ge(cluster_time(next), last_ms + (t.now_ms - deposed_ms) - 5);
     three_end(&t);
 }
 END_TEST
@@ -290,7 +384,14 @@ replica_suite(void)
     tcase_add_test(t, cluster_time_never_runs_ahead_over_elections);
     tcase_add_test(t, an_entry_is_of_the_time_at_which_it_came);
     tcase_add_loop_test(t, an_outage_of_the_whole_cluster_counts, 0, 2 * NODES);
-    tcase_add_test(t, what_the_clocks_were_ahead_before_an_outage_stays);
+    tcase_add_loop_test(
+        t, cluster_time_recovers_when_a_stale_clock_is_corrected_after_an_outage, 0, 2);
+    tcase_add_test(t, cluster_time_follows_when_all_clocks_step_forward);
+    tcase_add_test(t, cluster_time_runs_slower_until_clocks_that_stepped_back_catch_up);
+    tcase_add_test(t, full_restarts_accumulate_no_error);
+    tcase_add_loop_test(t, two_clocks_that_disagree_do_not_move_cluster_time, 0, 4);
+    tcase_add_loop_test(t, one_wrong_clock_does_not_set_the_time_of_a_new_cluster, 0,
+                        6);
     tcase_add_test(t, a_node_that_was_restarted_knows_the_time_of_a_quiet_cluster);
     tcase_add_loop_test(
         t, a_restarted_node_with_a_wrong_clock_learns_the_time_from_its_voters, 0, 4);

@@ -1,218 +1,231 @@
-/* Timekeeper: its frame, the middle clock, and cluster time for a new leader. */
+/* Tests of the cluster clock: its frame, the majority interval and the corrections. */
 #include "replica/timekeeper.h"
 
 #include "suites.h"
 
-#define T UINT64_C(1796000000000)
+#define T       UINT64_C(1800000000000) /* the true time at monotonic time 0 */
+#define HOUR_MS 3600000
+#define ABSENT  INT64_MIN /* a node that sends nothing */
 
 static struct timekeeper t;
+static uint64_t now_ms;
+static const char *last_event;
 
+/* Starts node 1 in a cluster of nodes 1 to 5, of which the first voter_count vote. */
 static void
-setup(void)
+start(uint32_t voter_count)
 {
-    t = (struct timekeeper){0};
+    struct rlog_members members = {.count = 5};
+    t = (struct timekeeper){.id = 1};
+    now_ms = 1000;
+    last_event = "";
+    for (uint32_t i = 0; i < members.count; i++) {
+        members.members[i] = (struct rlog_member){i + 1, i < voter_count, ""};
+        if (i > 0)
+            timekeeper_up(&t, i + 1);
+    }
+    timekeeper_set_voters(&t, &members);
 }
 
 static void
-hear_frame(uint64_t peer,
-           uint64_t wall_ms,
-           uint64_t term,
-           bool leads,
-           uint64_t cluster_ms,
-           uint64_t now_ms)
+receive(
+    uint64_t peer, uint64_t wall_ms, uint64_t time_ms, uint64_t term, bool is_leader)
 {
     uint8_t body[TIMEKEEPER_FRAME_BYTES];
-    timekeeper_put(body, wall_ms, cluster_ms, term, leads);
+    const struct timekeeper sender = {.wall = {wall_ms, now_ms},
+                                      .time = {time_ms, now_ms},
+                                      .term = term,
+                                      .is_leader = is_leader};
+    timekeeper_put(&sender, now_ms, body);
     ck_assert_int_eq(timekeeper_hear(&t, peer, slice_of(body, sizeof body), now_ms),
                      ST_OK);
 }
 
+/* Runs for duration_ms with the given offsets of the five clocks from the true time. */
 static void
-hear(uint64_t peer, uint64_t wall_ms, uint64_t now_ms)
+run(uint64_t duration_ms, const int64_t skews_ms[5])
 {
-    hear_frame(peer, wall_ms, 0, false, 0, now_ms);
+    for (uint64_t end_ms = now_ms + duration_ms; now_ms < end_ms;) {
+        now_ms += 100;
+        for (uint64_t i = 1; i < 5; i++)
+            if (skews_ms[i] != ABSENT)
+                receive(i + 1, T + now_ms + (uint64_t)skews_ms[i], 0, 0, false);
+        struct clock_event event =
+            timekeeper_tick(&t, now_ms, T + now_ms + (uint64_t)skews_ms[0]);
+        if (event.name != NULL)
+            last_event = event.name;
+    }
 }
 
-/* Cluster time, of the leader of that term, by itself or by another. */
+static const int64_t CORRECT[5] = {0};
+
 static void
-hear_of(uint64_t term, bool leads, uint64_t cluster_ms, uint64_t now_ms)
+start_leader(uint32_t voter_count)
 {
-    hear_frame(2, T, term, leads, cluster_ms, now_ms);
+    start(voter_count);
+    run(100, CORRECT);
+    ck_assert_uint_eq(timekeeper_lead(&t, 1, 1, now_ms), T + now_ms);
 }
 
-static uint64_t
-known(uint64_t now_ms)
+static int64_t
+error_ms(void)
 {
-    return timekeeper_cluster_ms(&t, 1, 0, T + 99999, now_ms);
+    return (int64_t)(timekeeper_time_ms(&t, now_ms) - (T + now_ms));
 }
 
-START_TEST(a_frame_is_the_bytes_of_its_table)
+START_TEST(the_frame_has_the_documented_layout)
 {
     static const uint8_t expected[TIMEKEEPER_FRAME_BYTES] = {
         1, 1, 0, 0, 0, 0, 0, 0, 8, 7, 6, 5, 4, 3, 0, 0,
         2, 1, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0};
     uint8_t body[TIMEKEEPER_FRAME_BYTES];
-    timekeeper_put(body, 0x030405060708, 0x0102, 9, true);
-    ck_assert_mem_eq(body, expected, sizeof expected);
+    t = (struct timekeeper){
+        .wall = {0x030405060708, 5}, .time = {0x0102, 5}, .term = 9, .is_leader = true};
+    timekeeper_put(&t, 5, body);
+    ck_assert_mem_eq(body, expected, sizeof body);
 }
 END_TEST
 
-START_TEST(a_frame_that_is_not_ours_is_refused)
+START_TEST(a_malformed_frame_is_rejected)
 {
+    static const size_t checked_bytes[] = {0, 1, 2, 3, 4, 7, 14, 15, 22, 23};
     uint8_t body[TIMEKEEPER_FRAME_BYTES + 1] = {0};
-    timekeeper_put(body, T, T, 9, false);
-    timekeeper_up(&t, 2);
-    for (size_t size = 0; size <= sizeof body; size++)
-        ck_assert_int_eq(timekeeper_hear(&t, 2, slice_of(body, size), 5),
-                         size == TIMEKEEPER_FRAME_BYTES ? ST_OK : ST_INVALID);
-    /* The version, the zeros, and times beyond 2^48. */
-    static const size_t at[] = {0, 1, 2, 7, 14, 15, 22, 23};
-    t = (struct timekeeper){0};
-    timekeeper_up(&t, 2);
-    for (size_t i = 0; i < sizeof at / sizeof at[0]; i++) {
-        body[at[i]] ^= 0x80;
+    start_leader(3);
+    timekeeper_put(&t, now_ms, body);
+    start(3);
+    for (size_t i = 0; i < sizeof checked_bytes / sizeof checked_bytes[0]; i++) {
+        body[checked_bytes[i]] ^= 2;
         ck_assert_int_eq(
-            timekeeper_hear(&t, 2, slice_of(body, TIMEKEEPER_FRAME_BYTES), 5),
+            timekeeper_hear(&t, 2, slice_of(body, TIMEKEEPER_FRAME_BYTES), now_ms),
             ST_INVALID);
-        body[at[i]] ^= 0x80;
+        body[checked_bytes[i]] ^= 2;
     }
-    ck_assert_uint_eq(timekeeper_wall_ms(&t, 77, 5), 77);
-    ck_assert_uint_eq(t.known_ms, 0);
+    ck_assert_uint_eq(timekeeper_time_ms(&t, now_ms), 0);
+    for (size_t size = 0; size <= sizeof body; size++)
+        ck_assert_int_eq(timekeeper_hear(&t, 2, slice_of(body, size), now_ms),
+                         size == TIMEKEEPER_FRAME_BYTES ? ST_OK : ST_INVALID);
 }
 END_TEST
 
-START_TEST(the_wall_is_the_middle_clock_and_of_two_the_lower)
+START_TEST(peers_beyond_the_limit_are_ignored)
 {
-    ck_assert_uint_eq(timekeeper_wall_ms(&t, T, 100), T);
-    timekeeper_up(&t, 2);
-    timekeeper_up(&t, 3);
-    ck_assert_uint_eq(timekeeper_wall_ms(&t, T, 100), T); /* connected, not heard */
-    hear(2, T + 86400000, 100);
-    ck_assert_uint_eq(timekeeper_wall_ms(&t, T, 100), T);
-    ck_assert_uint_eq(timekeeper_wall_ms(&t, T + 90000000, 100), T + 86400000);
-    hear(3, T - 5, 100);
-    ck_assert_uint_eq(timekeeper_wall_ms(&t, T, 100), T);
-    ck_assert_uint_eq(timekeeper_wall_ms(&t, T - 3600000, 100), T - 5);
-    /* What was heard goes on by the monotonic clock, our own clock by itself. */
-    ck_assert_uint_eq(timekeeper_wall_ms(&t, T - 3600000, 400), T + 295);
-    timekeeper_down(&t, 3);
-    ck_assert_uint_eq(timekeeper_wall_ms(&t, T + 90000000, 100), T + 86400000);
-    timekeeper_down(&t, 2);
-    ck_assert_uint_eq(timekeeper_wall_ms(&t, T + 90000000, 100), T + 90000000);
-}
-END_TEST
-
-START_TEST(the_clock_of_who_is_not_connected_does_not_count)
-{
-    hear(2, T + 5000, 1);
-    ck_assert_uint_eq(timekeeper_wall_ms(&t, T, 1), T);
-    for (uint64_t peer = 2; peer < 2 + 2 * RLOG_MEMBERS_MAX; peer++)
+    start(3);
+    for (uint64_t peer = 2; peer < 30; peer++) {
         timekeeper_up(&t, peer);
+        receive(peer, T, 0, 0, false);
+    }
     ck_assert_uint_eq(t.count, RLOG_MEMBERS_MAX);
 }
 END_TEST
 
-START_TEST(cluster_time_goes_on_from_what_is_known_best)
+static const struct {
+    uint32_t voter_count;
+    int64_t skews_ms[5];
+    int64_t expected_ms;
+} MAJORITIES[] = {
+    {1, {HOUR_MS, 0, 0, 0, 0}, HOUR_MS},
+    {2, {0, HOUR_MS, HOUR_MS, HOUR_MS, HOUR_MS}, 0},
+    {3, {HOUR_MS, 0, 0, HOUR_MS, HOUR_MS}, 0},
+    {3, {-HOUR_MS, 0, 0, -HOUR_MS, -HOUR_MS}, 0},
+    {3, {0, HOUR_MS, HOUR_MS + 30, 0, 0}, HOUR_MS},
+    {3, {HOUR_MS, HOUR_MS + 30, ABSENT, 0, 0}, HOUR_MS},
+    {3, {HOUR_MS, -HOUR_MS, ABSENT, 0, 0}, 0},
+    {3, {HOUR_MS, ABSENT, ABSENT, HOUR_MS, HOUR_MS}, 0},
+    {4, {HOUR_MS, HOUR_MS, 0, 0, HOUR_MS}, 0},
+    {5, {HOUR_MS, HOUR_MS, 0, ABSENT, ABSENT}, 0},
+    {5, {-HOUR_MS, -HOUR_MS, 0, ABSENT, ABSENT}, 0},
+    {5, {0, 0, HOUR_MS, HOUR_MS, HOUR_MS}, HOUR_MS},
+};
+
+START_TEST(only_a_majority_of_the_voters_moves_cluster_time)
 {
-    /* A new cluster: the wall. */
-    ck_assert_uint_eq(timekeeper_cluster_ms(&t, 0, 0, T, 9), T);
-    /* Everything from the disk: the wall, never less than the stamp. */
-    ck_assert_uint_eq(timekeeper_cluster_ms(&t, T - 5000, 0, T, 9), T);
-    ck_assert_uint_eq(timekeeper_cluster_ms(&t, T + 5000, 0, T, 9), T + 5000);
-    /* Less what cluster time was behind; how much that was may not be known. */
-    ck_assert_uint_eq(timekeeper_cluster_ms(&t, T - 5000, 3, T, 9), T - 3000);
-    ck_assert_uint_eq(timekeeper_cluster_ms(&t, T - 5000, 60, T, 9), T - 5000);
-    ck_assert_uint_eq(timekeeper_cluster_ms(&t, 1000, TIMEKEEPER_BEHIND_MOST, T, 9),
-                      1000);
-    ck_assert_uint_eq(timekeeper_cluster_ms(&t, 1, 3, 2000, 9), 1);
-    /* What anybody told: the wall does not count. */
-    hear_of(7, false, T - 9000, 100);
-    ck_assert_uint_eq(timekeeper_cluster_ms(&t, T - 20000, 0, T, 700), T - 8400);
-    ck_assert_uint_eq(timekeeper_cluster_ms(&t, T - 100, 0, T, 700), T - 100);
-    ck_assert_uint_eq(timekeeper_cluster_ms(&t, 0, 9, T + 99999, 700), T - 8400);
+    start_leader(MAJORITIES[_i].voter_count);
+    run(20000, MAJORITIES[_i].skews_ms);
+    ck_assert_int_eq(error_ms(), MAJORITIES[_i].expected_ms);
+    ck_assert_int_eq(timekeeper_cluster_skew_ms(&t, now_ms), 0);
 }
 END_TEST
 
-/* A node that was cut off may lead with the entries of a leader that it never heard
- * tell the time. What it knows of the leader before may be ahead of those entries'
- * time. */
-START_TEST(what_is_known_of_an_older_term_than_the_logs_is_no_later_than_the_wall_says)
+START_TEST(a_small_step_is_immediate_and_a_large_one_must_last)
 {
-    hear_of(7, true, T, 1000);
-    timekeeper_applied(&t, 7);
-    ck_assert_uint_eq(timekeeper_cluster_ms(&t, T - 2000, 1, T, 1000), T);
-    timekeeper_applied(&t, 9);
-    timekeeper_applied(&t, 8);
-    ck_assert_uint_eq(timekeeper_cluster_ms(&t, T - 2000, 1, T, 1000), T - 1000);
-    ck_assert_uint_eq(timekeeper_cluster_ms(&t, T - 500, 1, T, 1000), T - 500);
-    ck_assert_uint_eq(timekeeper_cluster_ms(&t, T - 500, 1, T + 90000, 1000), T);
-    ck_assert_uint_eq(
-        timekeeper_cluster_ms(&t, T - 500, TIMEKEEPER_BEHIND_MOST, T, 1000), T - 500);
-    hear_of(9, false, T - 100, 1000);
-    ck_assert_uint_eq(timekeeper_cluster_ms(&t, T - 500, 1, T, 1000), T - 100);
+    start_leader(1);
+    run(100, (const int64_t[5]){TIMEKEEPER_SKEW_MS});
+    ck_assert_int_eq(error_ms(), TIMEKEEPER_SKEW_MS);
+    run(TIMEKEEPER_CONFIRM_MS, (const int64_t[5]){HOUR_MS});
+    run(100, (const int64_t[5]){TIMEKEEPER_SKEW_MS});
+    run(TIMEKEEPER_CONFIRM_MS, (const int64_t[5]){HOUR_MS});
+    ck_assert_int_eq(error_ms(), TIMEKEEPER_SKEW_MS);
+    ck_assert_int_eq(timekeeper_cluster_skew_ms(&t, now_ms),
+                     TIMEKEEPER_SKEW_MS - HOUR_MS);
+    run(100, (const int64_t[5]){HOUR_MS});
+    ck_assert_int_eq(error_ms(), HOUR_MS);
+    ck_assert_str_eq(last_event, "clock.stepped");
 }
 END_TEST
 
-/* Words come late, so of the same term the most counts, until the leader itself has
- * spoken. */
-START_TEST(the_newest_term_counts_and_the_leaders_word_before_others)
+START_TEST(cluster_time_runs_at_half_speed_while_it_is_ahead)
 {
-    hear_of(7, false, T, 1000);
-    hear_of(7, false, T - 500, 1000);
-    ck_assert_uint_eq(known(1000), T);
-    hear_of(7, false, T + 100, 1000);
-    ck_assert_uint_eq(known(1000), T + 100);
-    hear_of(6, true, T + 5000, 1000); /* an older term's */
-    ck_assert_uint_eq(known(1000), T + 100);
-    hear_of(7, true, T + 300, 1000);
-    ck_assert_uint_eq(known(1500), T + 800);
-    hear_of(7, false, T + 9000, 1500); /* another's: the leader's stays */
-    ck_assert_uint_eq(known(1500), T + 800);
-    hear_of(8, false, T - 3000, 1500); /* of a newer term, though less */
-    ck_assert_uint_eq(known(1500), T - 3000);
-    hear_of(8, false, T - 2500, 1500);
-    ck_assert_uint_eq(known(1500), T - 2500);
-    hear_of(9, false, 0, 1500); /* knows nothing */
-    ck_assert_uint_eq(known(1500), T - 2500);
+    start_leader(1);
+    run(60000, (const int64_t[5]){-TIMEKEEPER_AHEAD_MS});
+    ck_assert_int_eq(error_ms(), 0);
+    run(TIMEKEEPER_CONFIRM_MS + 100, (const int64_t[5]){-1000});
+    ck_assert_str_eq(last_event, "clock.slowed");
+    run(1000, (const int64_t[5]){-1000});
+    ck_assert_int_eq(timekeeper_cluster_skew_ms(&t, now_ms), 500);
+    run(5000, (const int64_t[5]){-1000});
+    ck_assert_int_eq(error_ms(), -1000);
+    ck_assert_str_eq(last_event, "clock.resumed");
 }
 END_TEST
 
-/* It came late, or the leader has slewed its clock back. */
-START_TEST(a_leaders_word_that_is_less_counts_for_as_much_as_it_may)
+/* Node 2 was wrong when it fell silent. Later node 3 is wrong in the same way. */
+START_TEST(the_clock_of_a_silent_peer_stops_counting)
 {
-    hear_of(7, true, T, 1000);
-    hear_of(7, true, T + 900, 2000); /* 100 ms late */
-    ck_assert_uint_eq(known(2000), T + 998);
-    hear_of(7, true, T + 1998, 3000);
-    ck_assert_uint_eq(known(3000), T + 1998);
-    hear_of(7, true, T + 3500, 4000); /* more always counts */
-    ck_assert_uint_eq(known(4000), T + 3500);
-    hear_of(8, true, T + 2500, 5000);
-    ck_assert_uint_eq(known(5000), T + 2500);
-    timekeeper_note(&t, 9, T + 1000, 5000); /* its own */
-    hear_of(8, true, T + 9000, 5000);
-    ck_assert_uint_eq(known(5100), T + 1100);
+    start_leader(3);
+    run(1000, (const int64_t[5]){0, HOUR_MS, 0});
+    run(20000, (const int64_t[5]){0, ABSENT, HOUR_MS});
+    ck_assert_int_eq(error_ms(), 0);
 }
 END_TEST
 
-START_TEST(what_waited_while_this_node_was_stopped_is_doubted)
+START_TEST(a_skewed_clock_is_reported_until_it_is_corrected)
 {
-    timekeeper_up(&t, 2);
-    timekeeper_up(&t, 3);
-    for (uint64_t at = 1000; at <= 2000; at += TIMEKEEPER_GAP_MS)
-        timekeeper_seen(&t, at);
-    hear(2, T, 2000);
-    ck_assert_uint_eq(timekeeper_doubt_ms(&t), 0);
-    timekeeper_seen(&t, 2000);
-    timekeeper_seen(&t, 4000);
-    ck_assert_uint_eq(timekeeper_doubt_ms(&t), 0); /* nothing was heard since */
-    hear(2, T + 1000, 4000);
-    hear(3, T + 2000, 4000 + TIMEKEEPER_BACKLOG_MS);
-    ck_assert_uint_eq(timekeeper_doubt_ms(&t), 2000);
-    for (uint64_t at = 4000; at <= 5000; at += TIMEKEEPER_GAP_MS)
-        timekeeper_seen(&t, at);
-    hear(2, T + 3000, 5000);
-    ck_assert_uint_eq(timekeeper_doubt_ms(&t), 0);
+    start_leader(3);
+    run(5000, (const int64_t[5]){-HOUR_MS});
+    ck_assert_int_eq(timekeeper_node_skew_ms(&t, now_ms), -HOUR_MS);
+    ck_assert_str_eq(last_event, "clock.skewed");
+    run(5000, CORRECT);
+    ck_assert_str_eq(last_event, "clock.in_sync");
+}
+END_TEST
+
+START_TEST(a_first_leader_waits_for_the_clocks_of_a_majority)
+{
+    start(3);
+    run(100, (const int64_t[5]){HOUR_MS, ABSENT, ABSENT});
+    ck_assert(!timekeeper_can_lead(&t, now_ms));
+    run(100, (const int64_t[5]){HOUR_MS, 0, ABSENT});
+    ck_assert(timekeeper_can_lead(&t, now_ms));
+    ck_assert_uint_eq(timekeeper_lead(&t, 1, 1, now_ms), T + now_ms);
+    ck_assert_uint_eq(timekeeper_lead(&t, 2, T + HOUR_MS, now_ms), T + HOUR_MS);
+}
+END_TEST
+
+START_TEST(a_follower_takes_the_time_of_the_newest_term)
+{
+    start(3);
+    receive(2, T, T, 7, false);
+    receive(3, T, T + 5000, 6, true);  /* an older term */
+    receive(3, T, T + 5000, 7, false); /* another follower */
+    receive(3, T, 0, 9, false);        /* a node that knows no time */
+    ck_assert_uint_eq(timekeeper_time_ms(&t, now_ms + 100), T + 100);
+    receive(3, T, T + 300, 7, true);
+    ck_assert_uint_eq(timekeeper_time_ms(&t, now_ms), T + 300);
+    now_ms += 1000;
+    receive(3, T, T, 7, true); /* a delayed frame */
+    ck_assert_uint_eq(timekeeper_time_ms(&t, now_ms), T + 800);
+    receive(2, T, T - 3000, 8, false);
+    ck_assert_uint_eq(timekeeper_time_ms(&t, now_ms), T - 3000);
 }
 END_TEST
 
@@ -220,19 +233,18 @@ Suite *
 timekeeper_suite(void)
 {
     Suite *suite = suite_create("timekeeper");
-    TCase *tc = tcase_create("time");
-    tcase_add_checked_fixture(tc, setup, NULL);
-    tcase_add_test(tc, a_frame_is_the_bytes_of_its_table);
-    tcase_add_test(tc, a_frame_that_is_not_ours_is_refused);
-    tcase_add_test(tc, what_waited_while_this_node_was_stopped_is_doubted);
-    tcase_add_test(tc, the_wall_is_the_middle_clock_and_of_two_the_lower);
-    tcase_add_test(tc, the_clock_of_who_is_not_connected_does_not_count);
-    tcase_add_test(tc, cluster_time_goes_on_from_what_is_known_best);
-    tcase_add_test(
-        tc,
-        what_is_known_of_an_older_term_than_the_logs_is_no_later_than_the_wall_says);
-    tcase_add_test(tc, the_newest_term_counts_and_the_leaders_word_before_others);
-    tcase_add_test(tc, a_leaders_word_that_is_less_counts_for_as_much_as_it_may);
+    TCase *tc = tcase_create("timekeeper");
+    tcase_add_test(tc, the_frame_has_the_documented_layout);
+    tcase_add_test(tc, a_malformed_frame_is_rejected);
+    tcase_add_test(tc, peers_beyond_the_limit_are_ignored);
+    tcase_add_loop_test(tc, only_a_majority_of_the_voters_moves_cluster_time, 0,
+                        sizeof MAJORITIES / sizeof MAJORITIES[0]);
+    tcase_add_test(tc, a_small_step_is_immediate_and_a_large_one_must_last);
+    tcase_add_test(tc, cluster_time_runs_at_half_speed_while_it_is_ahead);
+    tcase_add_test(tc, the_clock_of_a_silent_peer_stops_counting);
+    tcase_add_test(tc, a_skewed_clock_is_reported_until_it_is_corrected);
+    tcase_add_test(tc, a_first_leader_waits_for_the_clocks_of_a_majority);
+    tcase_add_test(tc, a_follower_takes_the_time_of_the_newest_term);
     suite_add_tcase(suite, tc);
     return suite;
 }

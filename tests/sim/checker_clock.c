@@ -1,0 +1,145 @@
+/* Checks cluster time against the simulated wall clocks (decision 88).
+ *
+ *   clock-monotonic  A leader's time never decreases, and is not before its log.
+ *   clock-minority   Cluster time is never later than a majority of the clocks has been.
+ *   clock-lost       Cluster time is never earlier than every clock has been.
+ *   clock-converges  After the faults end, cluster time reaches the majority of the
+ *                    clocks, or approaches them at half speed if it is ahead.
+ *
+ * All comparisons use offsets: a clock's time minus the true time. */
+#include "replica/timekeeper.h"
+#include "sim.h"
+
+#define START_MS    UINT64_C(1790000000000)
+#define ROUNDING_MS 20 /* each leader epoch may add 1 ms */
+#define LATE_MS     (LATE_FRAME_US / 1000)
+/* The leader needs a frame from each voter, and then confirms the difference. */
+#define REACT_MS    (TIMEKEEPER_CONFIRM_MS + 2 * TIMEKEEPER_EVERY_MS)
+
+uint64_t
+sim_true_ms(const struct sim *s)
+{
+    return START_MS + s->now_us / 1000;
+}
+
+/* Returns the rank-th largest of the values, counting from 1. */
+static int64_t
+largest(const int64_t *values, uint32_t count, uint32_t rank)
+{
+    int64_t result = INT64_MIN;
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t not_smaller = 0;
+        for (uint32_t j = 0; j < count; j++)
+            not_smaller += values[j] >= values[i];
+        if (not_smaller >= rank && values[i] > result)
+            result = values[i];
+    }
+    return result;
+}
+
+void
+sim_node_set_clock(struct sim *s, struct sim_node *n, int64_t skew_ms)
+{
+    int64_t max_skews_ms[SIM_NODES_MAX];
+    n->clock_skew_ms = skew_ms;
+    if (skew_ms > n->max_skew_ms)
+        n->max_skew_ms = skew_ms;
+    if (skew_ms < s->clock.min_skew_ms)
+        s->clock.min_skew_ms = skew_ms;
+    for (uint32_t i = 0; i < s->node_count; i++)
+        max_skews_ms[i] = s->nodes[i + 1].max_skew_ms;
+    /* If the membership changes, a single voter can become the majority. */
+    uint32_t quorum = s->options.has_members ? 1 : s->node_count / 2 + 1;
+    s->clock.max_offset_ms = largest(max_skews_ms, s->node_count, quorum);
+}
+
+uint64_t
+sim_clock_gain_us(const struct sim *s)
+{
+    return 1000 * (uint64_t)(s->clock.max_offset_ms - s->clock.min_skew_ms);
+}
+
+static int64_t
+offset_ms_of(const struct sim *s, const struct sim_node *n)
+{
+    return (int64_t)(broker_cluster_time_ms(replica_broker(n->replica)) -
+                     sim_true_ms(s));
+}
+
+void
+sim_check_clock(struct sim *s, const struct sim_node *n)
+{
+    /* The broker's time stands still during a leadership transfer. */
+    if (n->reign == 0 || replica_is_handing_over(n->replica))
+        return;
+    struct sim_reign *epoch = &s->reigns[n->reign];
+    uint64_t time_ms = broker_cluster_time_ms(replica_broker(n->replica));
+    int64_t offset_ms = offset_ms_of(s, n);
+    if (time_ms < epoch->last_ms || time_ms < replica_state(n->replica)->stamp_ms)
+        sim_violation(s, "clock-monotonic: cluster time went back on node %u", n->id);
+    epoch->last_ms = time_ms;
+    if (offset_ms > s->clock.max_offset_ms + ROUNDING_MS)
+        sim_violation(s,
+                      "clock-minority: cluster time is %lld ms ahead of the majority",
+                      (long long)(offset_ms - s->clock.max_offset_ms));
+    if (offset_ms < s->clock.min_skew_ms - 2 * LATE_MS)
+        sim_violation(s, "clock-lost: cluster time is %lld ms behind every clock",
+                      (long long)(s->clock.min_skew_ms - offset_ms));
+}
+
+/* Stores the offsets of the voters' clocks and returns their number. Returns 0 if a voter
+ * is not running. */
+static uint32_t
+get_voter_skews(const struct sim *s,
+                const struct sim_node *leader,
+                int64_t *ret_skews_ms)
+{
+    struct rlog_members members;
+    uint32_t count = 0;
+    (void)rlog_newest_members(replica_rlog(leader->replica), &members);
+    for (uint32_t i = 0; i < members.count; i++) {
+        const struct sim_node *n = &s->nodes[members.members[i].id];
+        if (!members.members[i].is_voter)
+            continue;
+        if (!n->is_alive || s->now_us < n->paused_until_us)
+            return 0;
+        ret_skews_ms[count++] = n->clock_skew_ms;
+    }
+    return count;
+}
+
+void
+sim_check_convergence(struct sim *s)
+{
+    struct sim_clock_check *c = &s->clock;
+    const struct sim_node *leader = sim_leader(s);
+    int64_t skews_ms[RLOG_MEMBERS_MAX];
+    uint32_t count =
+        s->is_healed && leader != NULL ? get_voter_skews(s, leader, skews_ms) : 0;
+    if (count == 0 || replica_is_handing_over(leader->replica)) {
+        c->stable_reign = 0;
+        return;
+    }
+    /* The broker's time is that of the leader's last tick. */
+    int64_t offset_ms =
+        offset_ms_of(s, leader) + (int64_t)(s->now_us - leader->last_turn_us) / 1000;
+    uint64_t members = rlog_members_stamp(replica_rlog(leader->replica));
+    if (c->stable_reign != leader->reign || c->stable_members != members) {
+        c->stable_reign = leader->reign;
+        c->stable_members = members;
+        c->stable_us = s->now_us;
+        c->stable_offset_ms = offset_ms;
+    }
+    int64_t correcting_ms = (int64_t)(s->now_us - c->stable_us) / 1000 - REACT_MS;
+    int64_t min_ms = largest(skews_ms, count, count / 2 + 1);
+    int64_t max_ms = largest(skews_ms, count, count - count / 2);
+    if (correcting_ms < 0)
+        return;
+    if (offset_ms < min_ms - LATE_MS)
+        sim_violation(s, "clock-converges: cluster time stays %lld ms behind",
+                      (long long)(min_ms - offset_ms));
+    if (offset_ms > max_ms + TIMEKEEPER_AHEAD_MS + ROUNDING_MS &&
+        offset_ms > c->stable_offset_ms - correcting_ms / 2 + LATE_MS)
+        sim_violation(s, "clock-converges: cluster time stays %lld ms ahead",
+                      (long long)(offset_ms - max_ms));
+}
