@@ -8,8 +8,8 @@
  *
  * A message that was received stands under a lease: until its deadline nobody else gets
  * it, whether its holder is connected or not. A handle is the message's id and the
- * lease's number; each new lease of a message has a higher one, so a handle never acts
- * on what somebody else holds. */
+ * lease's number; each new lease of a message has a higher one, so a handle does not
+ * affect a later delivery unless the request has CALL_ACCEPTS_OLD_HANDLE. */
 #ifndef HF_PARCEL_CALL_H
 #define HF_PARCEL_CALL_H
 
@@ -57,6 +57,9 @@ enum call_flag {
     /* EXTEND, set only by call_new_release(): no client has seen these handles. The leases
      * end, and do not count as deliveries. This is the only call that gets no reply. */
     CALL_UNDELIVERED = 1 << 4,
+    /* DELETE: the handle of an expired lease or of an earlier delivery also deletes the
+     * message. broker/call_settle.c lists the exceptions. */
+    CALL_ACCEPTS_OLD_HANDLE = 1 << 5,
 };
 
 struct call_handle {

@@ -89,6 +89,7 @@ enum broken {
     BROKEN_TAKE,    /* what is taken leaves before the commit */
     BROKEN_TTL,     /* a time to live counts double */
     BROKEN_REASON,  /* only the leader keeps a reason */
+    BROKEN_DELETE,  /* A delete with a rejected handle is confirmed. */
 
     BROKEN_CLOCK, /* the cluster clock; tests/sim/mutant.c describes these */
     BROKEN_CLOCK_START,

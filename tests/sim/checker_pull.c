@@ -1,10 +1,10 @@
 /* Checker: leases. What a message's holder was promised, and what others are given:
  *
  *  one-lease      nobody gets a message before the lease of another is over,
- *  void-handle    and from then on that one's handle does nothing,
+ *  void-handle    and from then on that one's handle does nothing, except in an SQS delete,
  *  max-deliveries it is given so many times at most, and as often again for each run,
  *  not-early      and not before its delay or its retry delay is over,
- *  gone           nor ever again when it was finished,
+ *  gone           nor ever again after a delete was confirmed, as SQS confirms it,
  *  key-order      where keys keep their order none is given while an earlier one lives,
  *  key-limit      where they have a limit (of one) none while another one is leased,
  *  undelivered    a lease that is released as undelivered never reaches a client,
@@ -14,6 +14,7 @@
  * Leases are written and not synced: in MODE_CHAOS a machine crash may undo one. */
 #include "base/mem.h"
 #include "client.h"
+#include "parcel/failure.h"
 #include "queue/trail.h"
 
 #include <stdio.h>
@@ -36,6 +37,9 @@ struct pulled {
     uint64_t released_leases; /* bit n: lease n was released as undelivered */
     bool is_tried;            /* a delete was sent */
     bool is_gone;             /* and confirmed */
+    /* When a delete was confirmed to a client that may not have had the latest lease, or
+     * 0. Replies that were decided before that delete can still be in transit. */
+    uint64_t late_delete_us;
 };
 
 struct pulls {
@@ -164,15 +168,23 @@ bind_id(struct sim *s, struct pulled *m, const struct uuid *id)
     m->id = *id;
 }
 
+/* Returns true if a confirmed delete of m certainly preceded c's current request. */
+static bool
+is_deleted_before_request(const struct pulled *m, const struct sim_client *c)
+{
+    return m->is_gone && c->pull.asked_us > m->late_delete_us;
+}
+
 static void
 check_given(struct sim *s,
+            const struct sim_client *c,
             struct pulled *m,
             const struct call_message *got,
             uint64_t secs)
 {
     unsigned long long key = key_of(s, m);
     uint64_t begin_ms = got->until_ms - 1000 * secs;
-    if (m->is_gone)
+    if (is_deleted_before_request(m, c))
         sim_violation(s, "gone: p%llu was finished and is given again", key);
     if (begin_ms < got->fields.received_ms + 1000 * m->delay_secs)
         sim_violation(s, "not-early: p%llu has a delay of %u s", key, m->delay_secs);
@@ -248,13 +260,31 @@ hold(const struct sim *s, struct pulled *m, uint64_t until_ms)
         m->ready_ms += 1000 * PULL_RETRY_SECS;
 }
 
+/* Returns true if SQS would confirm this delete because the message does not exist. In
+ * MODE_CHAOS a crash can undo the removal of an expired message, which is not synced. */
+static bool
+is_repeated_delete(const struct sim *s, const struct call *call)
+{
+    return call->verb == CALL_DELETE && (call->flags & CALL_TAKES_OVERDUE) != 0 &&
+           call->results[0].code == FAILURE_GONE &&
+           (s->options.mode == MODE_KILLS || pull_world(s).retention_secs == 0);
+}
+
 static void
 told_settle(struct sim *s, const struct sim_client *c, const struct call *call)
 {
     struct pulled *m = by_id(s, &call->handles[0].id);
-    if (call->results[0].code != 0)
+    bool is_done = call->results[0].code == 0;
+    bool is_late_delete = is_repeated_delete(s, call) ||
+                          (is_done && (call->flags & CALL_ACCEPTS_OLD_HANDLE) != 0);
+    if (is_late_delete && !m->is_gone) {
+        m->is_gone = true;
+        m->late_delete_us = s->now_us;
+    }
+    if (is_late_delete || !is_done)
         return;
-    if (s->options.mode == MODE_KILLS && (m->given != c->pull.given || m->is_gone))
+    if (s->options.mode == MODE_KILLS &&
+        (m->given != c->pull.given || is_deleted_before_request(m, c)))
         sim_violation(s,
                       "void-handle: client %u was given p%llu as the %uth and acts on "
                       "it; it was given %u times",
@@ -292,7 +322,7 @@ pull_told(struct sim *s, const struct sim_conn *conn, const struct call *call)
         bind_id(s, m, &got->handle.id);
         if (call->verb == CALL_PEEK)
             continue;
-        check_given(s, m, got, call->lease_secs);
+        check_given(s, c, m, got, call->lease_secs);
         m->deliveries = got->deliveries;
         m->lease = got->handle.lease;
         check_key(s, conn, m, got->until_ms - 1000 * call->lease_secs);

@@ -117,6 +117,8 @@ make_settle(struct sim *s, struct sim_client *c)
     struct call *call = call_about(c, is_done ? CALL_DELETE : CALL_EXTEND);
     if (sim_chance(s, 500))
         call->flags |= CALL_TAKES_OVERDUE;
+    if (is_done && call->flags != 0 && sim_chance(s, 700))
+        call->flags |= CALL_ACCEPTS_OLD_HANDLE;
     if (!is_done && sim_chance(s, 500))
         call->flags |= CALL_RENEWS;
     if (!is_done && sim_chance(s, 500))

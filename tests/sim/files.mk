@@ -66,7 +66,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=journal_note,--wrap=state_apply,--wrap=state_epoch,--wrap=queue_publish \
 	-Wl,--wrap=message_to_dlq,--wrap=session_end,--wrap=image_loader_finish \
 	-Wl,--wrap=message_lease,--wrap=message_redrive,--wrap=queue_create,--wrap=dedup_find \
-	-Wl,--wrap=run_takes,--wrap=run_set,--wrap=runners_begin,--wrap=timer_set \
+	-Wl,--wrap=run_takes,--wrap=run_set,--wrap=runners_begin,--wrap=timer_set,--wrap=call_answer \
 	-Wl,--wrap=filter_passes,--wrap=queue_replay,--wrap=feeder_replay,--wrap=topic_undo \
 	-Wl,--wrap=subscription_takes,--wrap=subscription_defaults \
 	-Wl,--wrap=broker_handle,--wrap=broker_attach,--wrap=broker_take_parcels,--wrap=broker_await_gateways \

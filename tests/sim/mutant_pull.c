@@ -1,7 +1,9 @@
 /* The mutants of repeated publishes, retention and runs, made as those of mutant_wrap.c
  * are. */
+#include "broker/call.h"
 #include "broker/timer.h"
 #include "mutant.h"
+#include "parcel/failure.h"
 #include "queue/admin.h"
 #include "queue/dedup.h"
 #include "queue/run.h"
@@ -92,4 +94,15 @@ __wrap_timer_set(struct broker *b, struct timer *timer, uint64_t at_ms)
         at_ms -= 50;
     if (!is_resuming || !mutant_breaks(BROKEN_RESUME))
         __real_timer_set(b, timer, at_ms);
+}
+
+WRAPPED(call_answer);
+
+void
+__wrap_call_answer(struct broker *b, struct call *call, uint64_t tag)
+{
+    if (call->verb == CALL_DELETE && call->results[0].code == FAILURE_NO_LEASE &&
+        mutant_breaks(BROKEN_DELETE))
+        call->results[0].code = FAILURE_GONE;
+    __real_call_answer(b, call, tag);
 }

@@ -17,6 +17,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_entry_size.c \
 	tests/unit/broker/test_ids.c \
 	tests/unit/broker/test_keys.c \
+	tests/unit/broker/test_late_delete.c \
 	tests/unit/broker/test_lease.c \
 	tests/unit/broker/test_link.c \
 	tests/unit/broker/test_login.c \

@@ -78,14 +78,19 @@ is_delete(const struct answering *b)
            b->notes.action == SQS_DELETE_MESSAGE_BATCH;
 }
 
-/* Deleting what is gone is no error, and what somebody else holds is left to them. In a
- * FIFO queue a client must learn that its time was over. */
+/* Returns the error for one entry's result. Deleting a message that no longer exists
+ * succeeds, but a delete that leaves the message in place must fail. */
 static struct sqs_error
 error_of_result(const struct answering *b, uint16_t code)
 {
-    if (is_delete(b) &&
-        (code == FAILURE_GONE || (code == FAILURE_NO_LEASE && !b->is_fifo)))
+    if (is_delete(b) && code == FAILURE_GONE)
         return sqs_fine();
+    if (is_delete(b) && code == FAILURE_NO_LEASE)
+        return sqs_refuse(
+            FAULT_PARAMETER,
+            "The message was not deleted, because the ReceiptHandle has "
+            "expired. Use the handle of the latest receive, and delete the "
+            "message or extend its visibility before the timeout.");
     return fault_of_code(code);
 }
 

@@ -2,7 +2,7 @@
  *
  * A receipt handle is a message's id, its lease's number, and a check over both and the
  * queue's name: so one of another queue, or one that was cut off, is told from one that
- * is merely over. The check is no secret; the lease is what protects others. */
+ * is merely over. The check is not a secret: a request needs the permission to consume. */
 #ifndef HF_PROTOCOL_SQS_HANDLE_H
 #define HF_PROTOCOL_SQS_HANDLE_H
 

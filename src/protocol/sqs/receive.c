@@ -352,6 +352,8 @@ handles_ask(struct asking *a)
         return sqs_ask_call(NULL);
     uint8_t count = 0;
     call->flags = CALL_TAKES_OVERDUE;
+    if (!is_change && !a->is_fifo)
+        call->flags |= CALL_ACCEPTS_OLD_HANDLE;
     for (unsigned i = 0; i < in->entry_count; i++) {
         const struct sqs_entry *e = in->entries[i];
         struct entry_note note = {

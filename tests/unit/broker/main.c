@@ -26,6 +26,7 @@ main(void)
     srunner_add_suite(runner, suite_runs());
     srunner_add_suite(runner, suite_keys());
     srunner_add_suite(runner, suite_link());
+    srunner_add_suite(runner, suite_late_delete());
     srunner_add_suite(runner, suite_lease());
     srunner_add_suite(runner, suite_send());
     srunner_add_suite(runner, suite_topics());

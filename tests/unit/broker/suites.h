@@ -16,6 +16,7 @@ Suite *suite_entry_size(void);
 Suite *suite_ids(void);
 Suite *suite_keys(void);
 Suite *suite_link(void);
+Suite *suite_late_delete(void);
 Suite *suite_lease(void);
 Suite *suite_login(void);
 Suite *suite_model(void);

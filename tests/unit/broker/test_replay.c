@@ -117,6 +117,9 @@ START_TEST(an_old_handle_does_not_act_on_the_replayed_copy)
         news_pass(&n, 8);
         struct call_handle handle = receive(&n.w);
         ck_assert_uint_eq(delete_message(&n.w, &old), FAILURE_NO_LEASE);
+        ck_assert_uint_eq(
+            settle_by(&n.w, CALL_DELETE, &old, 0, CALL_ACCEPTS_OLD_HANDLE),
+            FAILURE_NO_LEASE);
         old = handle;
     }
 }

@@ -234,8 +234,8 @@ START_TEST(handles_do_what_they_were_given_for)
     ck_assert_str_eq(rig_json(&r, "ChangeMessageVisibility", body), "200 {}");
     got = rig_json(&r, "ReceiveMessage", "{\"QueueUrl\":\"jobs\"}");
     assert_has(got, "Body");
-    /* Somebody else has it now: success, and nothing is done. */
-    ck_assert_str_eq(rig_json(&r, "DeleteMessage", body), "200 {}");
+    /* The fake core rejects the earlier handle, so the delete must not be confirmed. */
+    assert_has(rig_json(&r, "DeleteMessage", body), "The message was not deleted");
     ck_assert_uint_eq(r.core.queues[0].count, 1);
     assert_has(rig_json(&r, "ChangeMessageVisibility", body), "InvalidParameterValue");
     ck_assert_str_eq(rig_json(&r, "ReceiveMessage", "{\"QueueUrl\":\"jobs\"}"),

@@ -1,0 +1,235 @@
+/* Tests of deletes that arrive after the visibility timeout. Such a delete removes the
+ * message or fails, and FAILURE_GONE means that the message no longer exists. */
+#include "tests/unit/broker/calls.h"
+#include "tests/unit/broker/suites.h"
+
+#include "broker/inside.h"
+#include "broker/runner.h"
+
+#include <string.h>
+
+#define LEASE_MS 10000 /* The lease that receive() requests. */
+
+static struct world w;
+
+static void
+setup(void)
+{
+    calls_begin(&w);
+}
+
+static void
+teardown(void)
+{
+    calls_end(&w);
+}
+
+/* Deletes as SQS does on a queue that is not a FIFO queue. */
+static unsigned
+delete_late(const struct call_handle *handle)
+{
+    return settle_by(&w, CALL_DELETE, handle, 0,
+                     CALL_TAKES_OVERDUE | CALL_ACCEPTS_OLD_HANDLE);
+}
+
+static void
+send_with_key(const char *key)
+{
+    struct call *call = call_about(CALL_SEND, 1, 1);
+    call->send[0].publish.body = world_body("job", key);
+    call->send[0].publish.fields.type = 1;
+    call->send[0].publish.fields.key_size = (uint8_t)strlen(key);
+    ck_assert_ptr_eq(ask(&w, call), call);
+    ck_assert_uint_eq(call->code + call->results[0].code, 0);
+    parcel_free(&call->parcel);
+}
+
+static struct call_handle
+receive_and_time_out(void)
+{
+    struct call_handle handle = receive(&w);
+    ck_assert_uint_gt(handle.lease, 0);
+    world_tick(&w, LEASE_MS);
+    return handle;
+}
+
+static uint64_t
+message_count(void)
+{
+    return world_queue(&w)->counts.messages;
+}
+
+static struct queue *
+new_queue(const char *name)
+{
+    create_queue(&w, name);
+    return state_queue_by_name(w.state, slice_from_text(name));
+}
+
+static void
+run_task(const struct queue *source, enum run_kind kind, const char *target)
+{
+    struct run_spec spec = {.kind = kind, .target = slice_from_text(target)};
+    world_tick(&w, 1);
+    ck_assert_uint_eq(broker_start_run(w.b, source, &spec), 0);
+    for (int i = 0; i < 3; i++) {
+        world_commit(&w);
+        world_tick(&w, 1);
+    }
+    ck_assert_uint_eq(run_by_age(source, 0)->moved, 1);
+}
+
+START_TEST(an_expired_handle_deletes_in_every_key_mode)
+{
+    set_setting(&w, SETTING_KEY_MODE, (uint64_t)_i);
+    set_setting(&w, SETTING_RETRY_DELAY_SECS, 5);
+    send_with_key("k");
+    send_with_key("k");
+    struct call_handle handle = receive_and_time_out();
+    ck_assert_uint_eq(delete_late(&handle), 0);
+    ck_assert_uint_eq(delete_late(&handle), FAILURE_GONE);
+    ck_assert_uint_eq(message_count(), 1);
+    ck_assert_uint_gt(receive(&w).lease, 0);
+}
+END_TEST
+
+START_TEST(an_earlier_handle_deletes_a_redelivered_message)
+{
+    set_setting(&w, SETTING_DEFAULT_DURABILITY, (uint64_t)_i);
+    send_text(&w, "job", 0);
+    struct call_handle first = receive_and_time_out();
+    receive_and_time_out();
+    struct call_handle third = receive(&w);
+    ck_assert_uint_eq(delete_late(&first), 0);
+    ck_assert_uint_eq(message_count(), 0);
+    ck_assert_uint_eq(delete_late(&third), FAILURE_GONE);
+}
+END_TEST
+
+START_TEST(an_earlier_handle_deletes_a_message_that_a_subscriber_has)
+{
+    set_setting(&w, SETTING_DEFAULT_DURABILITY, (uint64_t)_i);
+    send_text(&w, "job", 0);
+    struct call_handle handle = receive_and_time_out();
+    subscribe(&w, 20);
+    ck_assert_int_eq(queue_message(world_queue(&w), &handle.id)->place, PLACE_HELD);
+    ck_assert_uint_eq(delete_late(&handle), 0);
+    ck_assert_uint_eq(message_count(), 0);
+}
+END_TEST
+
+START_TEST(an_earlier_handle_does_not_release_a_key_that_is_in_flight)
+{
+    set_setting(&w, SETTING_KEY_MODE, _i == 0 ? KEY_MODE_ORDERED : KEY_MODE_LIMIT);
+    send_with_key("k");
+    struct call_handle first = receive_and_time_out();
+    ck_assert_uint_gt(receive(&w).lease, first.lease);
+    send_with_key("k");
+    ck_assert_uint_eq(delete_late(&first), FAILURE_NO_LEASE);
+    ck_assert_uint_eq(receive(&w).lease, 0);
+    world_tick(&w, LEASE_MS);
+    ck_assert_uint_eq(delete_late(&first), 0);
+}
+END_TEST
+
+START_TEST(a_message_without_a_key_has_no_order_to_protect)
+{
+    set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
+    send_text(&w, "job", 0);
+    struct call_handle first = receive_and_time_out();
+    ck_assert_uint_gt(receive(&w).lease, first.lease);
+    ck_assert_uint_eq(delete_late(&first), 0);
+}
+END_TEST
+
+START_TEST(a_fifo_queue_rejects_an_expired_handle)
+{
+    set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
+    send_with_key("k");
+    struct call_handle handle = receive_and_time_out();
+    ck_assert_uint_eq(settle_by(&w, CALL_DELETE, &handle, 0, CALL_TAKES_OVERDUE),
+                      FAILURE_NO_LEASE);
+}
+END_TEST
+
+START_TEST(a_handle_that_was_never_issued_is_rejected)
+{
+    struct call_handle handle = {send_text(&w, "job", 0), 0};
+    ck_assert_uint_eq(delete_late(&handle), FAILURE_NO_LEASE);
+    uint32_t issued = receive(&w).lease;
+    ck_assert_uint_eq(delete_late(&handle), FAILURE_NO_LEASE);
+    handle.lease = issued + 1;
+    ck_assert_uint_eq(delete_late(&handle), FAILURE_NO_LEASE);
+}
+END_TEST
+
+/* The dead letter stays in its queue if _i is 0, and moves to another queue if _i is 1. */
+START_TEST(a_dead_lettered_or_redriven_message_is_not_reported_as_gone)
+{
+    const struct queue *source = _i == 0 ? world_queue(&w) : new_queue("dead");
+    if (_i == 1)
+        set_setting(&w, SETTING_DEAD_LETTERS_TO, source->number);
+    set_setting(&w, SETTING_MAX_DELIVERIES, 1);
+    send_text(&w, "job", 0);
+    struct call_handle handle = receive_and_time_out();
+    ck_assert_uint_eq(delete_late(&handle), FAILURE_NO_LEASE);
+    run_task(source, _i == 0 ? RUN_REDRIVE : RUN_MOVE, "");
+    ck_assert_uint_eq(delete_late(&handle), FAILURE_NO_LEASE);
+    struct call_handle redriven = receive(&w);
+    ck_assert_uint_eq(delete_late(&handle), FAILURE_NO_LEASE);
+    ck_assert_uint_eq(delete_late(&redriven), 0);
+    ck_assert_uint_eq(delete_late(&handle), FAILURE_GONE);
+}
+END_TEST
+
+/* A task moves the message from its queue if _i is 0, and from the dead-letter queue if
+ * _i is 1. */
+START_TEST(a_moved_message_is_not_reported_as_gone)
+{
+    const struct queue *source = _i == 0 ? world_queue(&w) : new_queue("dead");
+    create_queue(&w, "other");
+    if (_i == 1) {
+        set_setting(&w, SETTING_DEAD_LETTERS_TO, source->number);
+        set_setting(&w, SETTING_MAX_DELIVERIES, 1);
+    }
+    send_text(&w, "job", 0);
+    struct call_handle handle = receive_and_time_out();
+    run_task(source, RUN_MOVE, "other");
+    ck_assert_uint_eq(delete_late(&handle), FAILURE_NO_LEASE);
+}
+END_TEST
+
+/* If the message stayed, a longer retention would make it deliverable again. */
+START_TEST(a_message_past_its_retention_is_really_deleted)
+{
+    send_text(&w, "job", 0);
+    struct call_handle handle = receive(&w);
+    world_tick(&w, 5000);
+    set_setting(&w, SETTING_RETENTION_SECS, 1);
+    delete_late(&handle);
+    ck_assert_uint_eq(message_count(), 0);
+}
+END_TEST
+
+Suite *
+suite_late_delete(void)
+{
+    Suite *suite = suite_create("late_delete");
+    TCase *tc = tcase_create("late_delete");
+    tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_add_loop_test(tc, an_expired_handle_deletes_in_every_key_mode, 0, 4);
+    tcase_add_loop_test(tc, an_earlier_handle_deletes_a_redelivered_message, 0, 3);
+    tcase_add_loop_test(tc, an_earlier_handle_deletes_a_message_that_a_subscriber_has,
+                        0, 3);
+    tcase_add_loop_test(tc, an_earlier_handle_does_not_release_a_key_that_is_in_flight,
+                        0, 2);
+    tcase_add_test(tc, a_message_without_a_key_has_no_order_to_protect);
+    tcase_add_test(tc, a_fifo_queue_rejects_an_expired_handle);
+    tcase_add_test(tc, a_handle_that_was_never_issued_is_rejected);
+    tcase_add_loop_test(tc, a_dead_lettered_or_redriven_message_is_not_reported_as_gone,
+                        0, 2);
+    tcase_add_loop_test(tc, a_moved_message_is_not_reported_as_gone, 0, 2);
+    tcase_add_test(tc, a_message_past_its_retention_is_really_deleted);
+    suite_add_tcase(suite, tc);
+    return suite;
+}
