@@ -15,7 +15,9 @@
 #include "protocol/http/xml.h"
 #include "protocol/smq/fault.h"
 
-#define SMQ_NAMESPACE "http://mns.aliyuncs.com/doc/v1/"
+/* Alibaba's Java SDK cannot parse an error whose namespace ends in a slash. The namespace
+ * of a request is ignored. */
+#define SMQ_NAMESPACE "http://mns.aliyuncs.com/doc/v1"
 
 enum smq_operation {
     SMQ_OP_SEND,

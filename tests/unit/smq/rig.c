@@ -7,7 +7,7 @@
 #include <openssl/hmac.h>
 
 #define XML_LINE  "<?xml version=\"1.0\" encoding=\"utf-8\"?>\n"
-#define NAMESPACE " xmlns=\"http://mns.aliyuncs.com/doc/v1/\""
+#define NAMESPACE " xmlns=\"http://mns.aliyuncs.com/doc/v1\""
 
 static void
 set_key(struct access_key *key, const char *id, const char *secret, const char *rules)

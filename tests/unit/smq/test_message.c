@@ -354,12 +354,34 @@ START_TEST(a_request_without_memory_fails_alone)
 }
 END_TEST
 
+START_TEST(the_namespace_has_a_trailing_slash_only_in_requests)
+{
+    static const char *const requests[] = {
+        "<Message xmlns=\"http://mns.aliyuncs.com/doc/v1\">"
+        "<MessageBody>a</MessageBody></Message>",
+        "<Message xmlns=\"http://mns.aliyuncs.com/doc/v1/\">"
+        "<MessageBody>a</MessageBody></Message>",
+    };
+    for (size_t i = 0; i < COUNT_OF(requests); i++) {
+        struct rig r;
+        rig_init(&r);
+        struct call *call = rig_ask(&r, SEND, "", requests[i]);
+        ck_assert_str_eq(rig_describe(call), "send q \"a\"");
+        rig_answer(&r, call);
+        /* rig_body() removes the namespace only if it has no trailing slash. */
+        ck_assert_ptr_null(strstr(rig_body(&r), "xmlns"));
+        rig_fini(&r);
+    }
+}
+END_TEST
+
 Suite *
 suite_message(void)
 {
     const TTest *const tests[] = {
         a_message_is_sent_as_it_was_meant,
         a_batch_is_answered_in_its_order,
+        the_namespace_has_a_trailing_slash_only_in_requests,
         a_received_message_has_all_its_attributes,
         a_peeked_message_has_no_handle,
         a_body_that_xml_cannot_carry_comes_in_base64,
