@@ -125,7 +125,7 @@ const NOT_OURS = {
   "zeros": Buffer.alloc(64),
 };
 
-everywhere("any other HTTP request gets a 400 reply, whole and without a reset", async (node) => {
+everywhere("a request that is not a WebSocket upgrade receives a complete 400 response and no reset", async (node) => {
   await Promise.all(Object.entries(NOT_OURS).map(async ([name, request]) => {
     const wire = await Wire.tls(node.url, cluster.ca);
     wire.write(typeof request === "function" ? request() : request);
@@ -389,7 +389,7 @@ everywhere("a close frame is answered with its code, behind all replies due befo
     assert.equal(await r.closing(), code);
   }
   const { username, password } = cluster.info.logins.publisher;
-  const job = await raw(node); // "A short job can log in and publish with one request", and closes
+  const job = await raw(node); // This client puts a message into its login request and then disconnects.
   job.write(frame(JSON.stringify({ username, password, role: "publisher", queuetype: "distribute", body: "a short job" })), closeFrame(1000));
   const { id } = await job.reply();
   assert.equal(await job.closing(), 1000);
@@ -626,7 +626,7 @@ test("a hundred connections that guess passwords do not keep others out", { time
   assert.deepEqual(Object.keys(counts), ["107"]);
 });
 
-test("with every slot in use, a new connection is closed with no message; a slot that is left can be taken at once", { timeout: 60000 }, async () => {
+test("the server silently drops connections above its limit, and reuses a freed slot immediately", { timeout: 60000 }, async () => {
   const [node] = small.info.nodes;
   const open = [];
   for (const role of ["publisher", "subscriber", "admin", "publisher"]) open.push(await until(() => small.client(role, role === "subscriber" ? { capacity: 1 } : {}), undefined, 20));

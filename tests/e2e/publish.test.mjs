@@ -41,7 +41,7 @@ describe("publishing", { concurrency: true }, () => {
     it("the replies have the text of the manual's examples", async (desk) => {
       const p = await desk.publisher();
       const one = await p.ask({ body: "hello", context: 7 });
-      const two = await p.ask({ body: "Order 1234 is ready", delay: 60, durability: 2, publisherkey: "order-1234" });
+      const two = await p.ask({ body: "Crate 5678 was sent", delay: 60, durability: 2, publisherkey: "crate-5678" });
       assert.deepEqual(p.texts, ['{"status":"Success."}', `{"context":7,"id":"${one.id}","status":"Success."}`, `{"id":"${two.id}","status":"Success."}`]);
       isId(one.id);
       refused(await p.ask({ body: "hello", delay: -1 }), 203);
@@ -94,7 +94,7 @@ describe("publishing", { concurrency: true }, () => {
 
     it("an object without a body is refused, and is no message", async (desk) => {
       const p = await desk.publisher();
-      const id = "01a1c09f-62da-7000-a30b-0817c9a42e3f";
+      const id = "01a1c09f-5b10-7000-8c4e-93d6f1a42e3f";
       for (const value of ["{}", " {}\n", { Body: "x" }, { "body ": "x" }, { type: 2 }, { delay: 5, durability: 2, publisherkey: "k" }, { id, ack: 1 }, { logout: true }, { capacity: 3 }, { cmd: "getcfg" }])
         assert.equal(refused(await p.ask(value), 206), undefined);
       assert.equal(refused(await p.ask({ context: "typing mistake", bdy: "x" }), 206), "typing mistake");
@@ -181,10 +181,10 @@ describe("publishing", { concurrency: true }, () => {
     it("a message in the login: the publish's reply, and then a publisher as any other", async (desk) => {
       const s = await desk.subscriber(10);
       const p = await desk.open();
-      const reply = await p.ask(cluster.login("publisher", { body: "in the login", publisherkey: "k/1", durability: 2, context: "c" }));
+      const reply = await p.ask(cluster.login("publisher", { body: "first message", publisherkey: "k/1", durability: 2, context: "c" }));
       assert.deepEqual(p.texts, [`{"context":"c","id":"${reply.id}","status":"Success."}`]);
       const { recdat, ...m } = await s.message();
-      assert.deepEqual(m, { id: reply.id, publisherkey: "k/1", type: 1, body: "in the login" });
+      assert.deepEqual(m, { id: reply.id, publisherkey: "k/1", type: 1, body: "first message" });
       assert.equal((await desk.stats()).publishers, 1);
       await desk.publish(p, "one more");
       await s.message();
@@ -216,7 +216,7 @@ describe("publishing", { concurrency: true }, () => {
       assert.deepEqual(await desk.list(), []);
     });
 
-    it("a message sent during the login ends the connection without a reply", async (desk) => {
+    it("the server disconnects without a reply if a publish arrives before the login has completed", async (desk) => {
       const wrong = await desk.open();
       wrong.burst(cluster.login("publisher", { password: "wrong" }), { body: "too early" });
       await wrong.endsWithoutCode();

@@ -5,7 +5,7 @@ import { after, before } from "node:test";
 import { casesOf, isId, refused, succeeds } from "./cases.mjs";
 import { Cluster, until } from "./lib.mjs";
 
-const NOBODY = "01a1c09f-62da-7000-a30b-0817c9a42e3f";
+const NOBODY = "01a1c09f-5b10-7000-8c4e-93d6f1a42e3f";
 const WRITE_QUEUE_BYTES = 262144;
 let cluster;
 before(async () => { cluster = await Cluster.up({ nodes: 3, set: { "max-write-queue-bytes": WRITE_QUEUE_BYTES, "saved-session-timeout-secs": 60 } }); }, { timeout: 120000 });
@@ -19,7 +19,7 @@ it("frames have the text of the manual's examples", async (desk) => {
   isId(s.sessionid);
   const p = await desk.publisher();
   const before = Math.floor(Date.now() / 1000);
-  const id = await desk.publish(p, "Order \"1234\" is ready", { publisherkey: "order-1234" });
+  const id = await desk.publish(p, "Crate \"5678\" was sent", { publisherkey: "crate-5678" });
   const { recdat } = await s.message();
   assert.ok(recdat >= before - 1 && recdat <= Date.now() / 1000 + 1);
   await desk.ack(s, id);
@@ -43,7 +43,7 @@ it("frames have the text of the manual's examples", async (desk) => {
     '{"status":"Failure.","code":301,"reason":"Invalid message id."}',
     '{"context":1,"status":"Success."}',
     '{"context":"bye","status":"Logout Success."}',
-    `{"id":"${id}","publisherkey":"order-1234","type":1,"body":"Order \\"1234\\" is ready","recdat":${recdat}}`,
+    `{"id":"${id}","publisherkey":"crate-5678","type":1,"body":"Crate \\"5678\\" was sent","recdat":${recdat}}`,
   ]);
 });
 

@@ -2,21 +2,22 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { after, before, test } from "node:test";
-import { Cluster, root } from "../lib.mjs";
+import rhea from "rhea-promise";
+import { Cluster, root, until } from "../lib.mjs";
+import { skipWithout } from "../specification.mjs";
 
 const language = process.env.AMQP_LANGUAGE;
-const java = (name) => ["java", "-cp", ".:target/dependency/*", name];
-const { basic, example, features } = {
-  python: { basic: ["/usr/bin/python3", "basic.py"], example: ["/usr/bin/python3", "example.py"] },
-  javascript: { basic: ["node", "basic.cjs"], example: ["node", "example.mjs"] },
-  go: { basic: ["./basic"], example: ["./example"], features: ["./features"] },
-  java: { basic: java("Main"), example: java("Example"), features: java("Features") },
-  rust: { basic: ["target/debug/basic"], example: ["target/debug/example"] },
-  csharp: { basic: ["dotnet", "basic/clients.dll"], example: ["dotnet", "example/clients.dll"] },
+const command = {
+  python: (name) => ["/usr/bin/python3", `${name}.py`],
+  javascript: (name) => ["node", name === "specification" ? `${name}.cjs` : `${name}.mjs`],
+  go: (name) => [`./${name}`],
+  java: (name) => ["java", "-cp", ".:target/dependency/*", { relay: "Relay", example: "Example", features: "Features", specification: "Main" }[name]],
+  rust: (name) => [`target/debug/${name}`],
+  csharp: (name) => ["dotnet", `${name}/clients.dll`],
 }[language];
 
-let cluster, env;
-const run = ([command, ...args]) => execFileSync(command, args, { cwd: `${root}/build/amqp/${language}`, env, encoding: "utf8", stdio: "pipe", timeout: 200000 });
+let cluster, env, anonymousUrl;
+const run = ([file, ...args]) => execFileSync(file, args, { cwd: `${root}/build/amqp/${language}`, env, encoding: "utf8", stdio: "pipe", timeout: 200000 });
 
 function assertEmpty(queue) {
   const { messages, dead_letter } = cluster.ctl(1, "queue", "show", queue);
@@ -29,6 +30,7 @@ before(async () => {
   const leader = await cluster.waitLeader();
   const followers = nodes.filter((n) => n.id !== leader);
   const [follower] = followers;
+  anonymousUrl = follower.amqp;
   env = { ...process.env, KUBEMQ_AMQP_URL: follower.amqp, URL: follower.amqps, KEY: key.id, SECRET: key.secret, SSL_CERT_FILE: ca,
     URLS: [nodes[leader - 1], ...followers].map((n) => n.amqps).join(), LEADER_PID: nodes[leader - 1].pid };
   if (language !== "java") return;
@@ -37,14 +39,34 @@ before(async () => {
 });
 after(() => cluster?.down());
 
-test("the program that was written for another broker", () => {
-  assert.equal(run(basic), "consumed and accepted 10 messages\n");
+test("the relay exchanges text and binary messages with another client library", async (t) => {
+  const jobs = Array.from({ length: 24 }, (_, i) => (i % 3 === 0 ? Buffer.from([i, 0, 0xff, 0x80]) : `café order ${i}`));
+  const { hostname: host, port } = new URL(anonymousUrl);
+  const client = await new rhea.Connection({ host, port: Number(port), reconnect: false }).open();
+  t.after(() => client.close());
+  const inbox = await client.createAwaitableSender({ target: "queues/relay.in" });
+  for (const job of [...jobs, "stop"]) await inbox.send({ body: Buffer.isBuffer(job) ? rhea.message.data_section(job) : job });
+
+  run([...command("relay"), anonymousUrl, "queues/relay.in", "queues/relay.out"]);
+  assertEmpty("relay.in");
+
+  const results = [];
+  const onMessage = ({ message: { body } }) => results.push(body.content ?? body);
+  const outbox = await client.createReceiver({ source: "queues/relay.out", onMessage, onError: (context) => results.push(context.receiver.error) });
+  await until(() => results.length >= jobs.length);
+  await outbox.close();
+  assert.deepEqual(results, jobs.map((job) => (Buffer.isBuffer(job) ? Buffer.from(job).reverse() : job.toUpperCase())));
+  assertEmpty("relay.out");
+});
+
+test("the specification's program runs unchanged", skipWithout("amqp-queues.txt"), () => {
+  assert.match(run(command("specification")), /\b10 messages\n$/);
   assertEmpty("amqp10.examples.basic");
 });
 
 test("the example of holdfast-amqp(7)", () => {
-  assert.equal(run(example), "one tea\n");
+  assert.equal(run(command("example")), "one tea\n");
   assertEmpty("orders");
 });
 
-if (features) test("more of what the client can do", () => run(features));
+if (["go", "java"].includes(language)) test("more of what the client can do", () => run(command("features")));

@@ -43,17 +43,17 @@ deliver(const char *id, const char *body, const char *key, uint8_t type, uint64_
     return text_of(&out);
 }
 
-START_TEST(a_message_is_as_in_the_manual)
+START_TEST(a_delivery_has_the_fields_of_the_base_protocol)
 {
     ck_assert_str_eq(
-        deliver("01a1c09f-62da-7000-a30b-0817c9a42e3f", "Hello", "", 1, 1794233033000),
-        "{\"id\":\"01a1c09f-62da-7000-a30b-0817c9a42e3f\",\"type\":1,"
-        "\"body\":\"Hello\",\"recdat\":1794233033}");
-    ck_assert_str_eq(deliver("01a1c09f-62e2-7000-b616-7c246d151566",
-                             "Order 1234 is ready", "order-1234", 1, 1794233033999),
-                     "{\"id\":\"01a1c09f-62e2-7000-b616-7c246d151566\","
-                     "\"publisherkey\":\"order-1234\",\"type\":1,"
-                     "\"body\":\"Order 1234 is ready\",\"recdat\":1794233033}");
+        deliver("01a1c09f-5b10-7000-8c4e-93d6f1a42e3f", "Hello", "", 1, 1794231111000),
+        "{\"id\":\"01a1c09f-5b10-7000-8c4e-93d6f1a42e3f\",\"type\":1,"
+        "\"body\":\"Hello\",\"recdat\":1794231111}");
+    ck_assert_str_eq(deliver("01a1c09f-5b27-7000-9f02-4e8ab3c07d19",
+                             "Crate 5678 was sent", "crate-5678", 1, 1794231111999),
+                     "{\"id\":\"01a1c09f-5b27-7000-9f02-4e8ab3c07d19\","
+                     "\"publisherkey\":\"crate-5678\",\"type\":1,"
+                     "\"body\":\"Crate 5678 was sent\",\"recdat\":1794231111}");
 }
 END_TEST
 
@@ -87,8 +87,8 @@ END_TEST
 
 START_TEST(a_copy_has_no_id)
 {
-    ck_assert_str_eq(deliver(NULL, "aGVsbG8=", "", 2, 1794233033000),
-                     "{\"type\":2,\"body\":\"aGVsbG8=\",\"recdat\":1794233033}");
+    ck_assert_str_eq(deliver(NULL, "aGVsbG8=", "", 2, 1794231111000),
+                     "{\"type\":2,\"body\":\"aGVsbG8=\",\"recdat\":1794231111}");
 }
 END_TEST
 
@@ -100,20 +100,20 @@ START_TEST(the_size_of_a_frame_is_that_of_its_text)
                                      10000,
                                      999999999999,
                                      1000000000000,
-                                     1794233033000,
+                                     1794231111000,
                                      9999999999999999,
                                      UINT64_MAX};
-    static const char *const keys[] = {"", "k", "order-1234"};
+    static const char *const keys[] = {"", "k", "crate-5678"};
     for (size_t t = 0; t < COUNT_OF(times); t++)
         for (size_t k = 0; k < COUNT_OF(keys); k++)
             for (size_t size = 0; size < 300; size += 37) {
                 char *body = repeat("b", size);
-                (void)deliver("01a1c09f-62e2-7000-b616-7c246d151566", body, keys[k], 1,
+                (void)deliver("01a1c09f-5b27-7000-9f02-4e8ab3c07d19", body, keys[k], 1,
                               times[t]);
                 mem_free(body);
             }
     struct message_view view = {
-        .fields = {.received_ms = 1794233033000, .body_size = 5, .type = 1}};
+        .fields = {.received_ms = 1794231111000, .body_size = 5, .type = 1}};
     ck_assert_uint_eq(message_frame_size(&view), 89);
 }
 END_TEST
@@ -121,15 +121,15 @@ END_TEST
 START_TEST(notices_are_as_in_the_manual)
 {
     struct bytes out = {0};
-    struct notice n = {.id = id_of("01a1c09f-62da-7000-a30b-0817c9a42e3f")};
+    struct notice n = {.id = id_of("01a1c09f-5b10-7000-8c4e-93d6f1a42e3f")};
     notice_format(&n, &out);
     ck_assert_str_eq(text_of(&out), "{\"deleted\":true,"
-                                    "\"id\":\"01a1c09f-62da-7000-a30b-0817c9a42e3f\"}");
+                                    "\"id\":\"01a1c09f-5b10-7000-8c4e-93d6f1a42e3f\"}");
     bytes_clear(&out);
     n.is_moved = true;
     notice_format(&n, &out);
     ck_assert_str_eq(text_of(&out), "{\"movedtodlq\":true,"
-                                    "\"id\":\"01a1c09f-62da-7000-a30b-0817c9a42e3f\"}");
+                                    "\"id\":\"01a1c09f-5b10-7000-8c4e-93d6f1a42e3f\"}");
     bytes_fini(&out);
 }
 END_TEST
@@ -137,11 +137,11 @@ END_TEST
 START_TEST(a_push_has_cmd_and_csv)
 {
     struct bytes out = {0};
-    struct push p = {.live = {10, 0, 1, 0, 1, 3, 0, 1, UINT64_MAX}};
+    struct push p = {.live = {19, 2, 3, 4, 5, 6, 7, 8, UINT64_MAX}};
     push_format(&p, &out);
     ck_assert_str_eq(text_of(&out),
                      "{\"cmd\":\"getlivestats\","
-                     "\"csv\":\"10,0,1,0,1,3,0,1,18446744073709551615\"}");
+                     "\"csv\":\"19,2,3,4,5,6,7,8,18446744073709551615\"}");
     bytes_fini(&out);
 }
 END_TEST
@@ -158,7 +158,7 @@ Suite *
 suite_delivery(void)
 {
     const TTest *const tests[] = {
-        a_message_is_as_in_the_manual,
+        a_delivery_has_the_fields_of_the_base_protocol,
         a_message_of_a_topic_tells_its_facts,
         a_copy_has_no_id,
         the_size_of_a_frame_is_that_of_its_text,

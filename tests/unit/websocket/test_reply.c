@@ -5,7 +5,7 @@
 #include "base/mem.h"
 #include "suites.h"
 
-#define ID "01a1c09f-62da-7000-a30b-0817c9a42e3f"
+#define ID "01a1c09f-5b10-7000-8c4e-93d6f1a42e3f"
 
 static struct bytes out;
 
@@ -89,7 +89,7 @@ static struct message_view
 example_view(void)
 {
     struct message_view v = {.fields = message_fields_default()};
-    v.fields.received_ms = 1794233033123;
+    v.fields.received_ms = 1794231111123;
     v.fields.body_size = 5;
     ck_assert_int_eq(uuid_parse(LITERAL(ID), &v.id), ST_OK);
     return v;
@@ -111,7 +111,7 @@ START_TEST(a_list_has_a_line_for_each_message)
     r->reply.rows[1].fields.key_size = 10;
     ck_assert_str_eq(format(r),
                      "{\"context\":1,\"status\":\"Success.\",\"csv\":\"" ID
-                     ",89,0,1,1,1794233033\\n" ID ",117,172800,2,2,1794233033\\n\"}");
+                     ",89,0,1,1,1794231111\\n" ID ",117,172800,2,2,1794231111\\n\"}");
 }
 END_TEST
 
@@ -128,7 +128,7 @@ START_TEST(a_detailed_list_says_why_and_when_and_whether_there_is_more)
     r->reply.id = r->reply.rows[0].id;
     ck_assert_str_eq(format(r),
                      "{\"status\":\"Success.\",\"csv\":\"" ID
-                     ",89,0,1,1,1794233033,damaged,1794233099\\n\",\"more\":true,"
+                     ",89,0,1,1,1794231111,damaged,1794233099\\n\",\"more\":true,"
                      "\"last\":\"" ID "\"}");
 }
 END_TEST
@@ -168,7 +168,7 @@ START_TEST(one_message_is_as_in_the_manual)
     struct message_view view = example_view();
     ck_assert_str_eq(format_message(view, "hello"),
                      "{\"status\":\"Success.\",\"id\":\"" ID "\",\"msg\":{\"id\":\"" ID
-                     "\",\"type\":1,\"body\":\"hello\",\"recdat\":1794233033},"
+                     "\",\"type\":1,\"body\":\"hello\",\"recdat\":1794231111},"
                      "\"len\":89,\"delay\":0,\"durability\":1}");
     view.fields.key_size = 3;
     view.fields.durability = 0;
@@ -176,7 +176,7 @@ START_TEST(one_message_is_as_in_the_manual)
     ck_assert_str_eq(format_message(view, "hellok:1"),
                      "{\"status\":\"Success.\",\"id\":\"" ID "\",\"msg\":{\"id\":\"" ID
                      "\",\"publisherkey\":\"k:1\",\"type\":1,\"body\":\"hello\","
-                     "\"recdat\":1794233033},\"len\":110,\"delay\":60,"
+                     "\"recdat\":1794231111},\"len\":110,\"delay\":60,"
                      "\"durability\":0}");
 }
 END_TEST

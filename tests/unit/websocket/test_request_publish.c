@@ -37,9 +37,9 @@ publish(const char *text)
 START_TEST(an_object_has_fields_with_defaults)
 {
     ck_assert_str_eq(publish("{\"body\":\"hello\"}"), "1 1 0 hello|");
-    ck_assert_str_eq(publish("{\"body\":\"Order 1234 is ready\",\"delay\":60,"
-                             "\"durability\":2,\"publisherkey\":\"order-1234\"}"),
-                     "1 2 60 Order 1234 is ready|order-1234");
+    ck_assert_str_eq(publish("{\"body\":\"Crate 5678 was sent\",\"delay\":60,"
+                             "\"durability\":2,\"publisherkey\":\"crate-5678\"}"),
+                     "1 2 60 Crate 5678 was sent|crate-5678");
     ck_assert_str_eq(publish(" \t{ \"type\" : 2 ,\n\"body\" : \"aGVsbG8=\" } \r\n"),
                      "2 1 0 aGVsbG8=|");
     ck_assert_str_eq(publish("{\"body\":\"\"}"), "1 1 0 |");

@@ -5,7 +5,7 @@
 
 #define ROLE ROLE_SUBSCRIBER
 #define TYPE QUEUE_DISTRIBUTE
-#define ID   "\"id\":\"01a1c09f-62da-7000-a30b-0817c9a42e3f\""
+#define ID   "\"id\":\"01a1c09f-5b10-7000-8c4e-93d6f1a42e3f\""
 
 START_TEST(acks_and_nacks_have_an_id)
 {
@@ -32,10 +32,10 @@ START_TEST(an_ack_without_a_good_id_is_left_to_the_broker)
         "{\"ack\":1,\"id\":5}",
         "{\"ack\":1,\"id\":\"\"}",
         "{\"ack\":1,\"id\":\"nonsense\"}",
-        "{\"ack\":1,\"id\":\"01a1c09f-62da-7000-a30b-0817c9a42e3f0\"}",
-        "{\"ack\":1,\"id\":\"01a1c09f-62da-7000-a30b-0817c9a42e3\"}",
-        "{\"ack\":1,\"id\":\"01a1c09f-62da-7000-a30b-0817c9a42e3g\"}",
-        "{\"ack\":1,\"id\":[\"01a1c09f-62da-7000-a30b-0817c9a42e3f\"]}",
+        "{\"ack\":1,\"id\":\"01a1c09f-5b10-7000-8c4e-93d6f1a42e3f0\"}",
+        "{\"ack\":1,\"id\":\"01a1c09f-5b10-7000-8c4e-93d6f1a42e3\"}",
+        "{\"ack\":1,\"id\":\"01a1c09f-5b10-7000-8c4e-93d6f1a42e3g\"}",
+        "{\"ack\":1,\"id\":[\"01a1c09f-5b10-7000-8c4e-93d6f1a42e3f\"]}",
     };
     for (size_t i = 0; i < COUNT_OF(texts); i++) {
         struct request *r = parse_text(ROLE, TYPE, texts[i]);
