@@ -309,8 +309,13 @@ void
 image_touch(struct image *image, struct message *m)
 {
     uint32_t mark = image->state->image_mark;
-    if (m->fields.durability > 0 && m->place != PLACE_NONE && m->image_mark != mark &&
-        m->queue->image_mark == mark)
+    if (m->fields.durability == 0 || m->place == PLACE_NONE || m->image_mark == mark)
+        return;
+    /* A rollback can restore a queue that the snapshot lacks. Its messages must stay out
+     * of the snapshot even if they move to a queue that the snapshot has. */
+    if (m->queue->image_mark != mark)
+        m->image_mark = mark;
+    else
         write_message(image, m);
 }
 
