@@ -246,11 +246,10 @@ cluster_set_members_index(struct cluster *c, uint64_t index)
 }
 
 uint32_t
-cluster_feature_level(uint64_t features)
+cluster_feature_format_version(uint64_t features)
 {
-    uint32_t level =
-        (uint32_t)(features >> FRAME_FEATURE_LEVEL_SHIFT) & FRAME_FEATURE_LEVEL_MASK;
-    return level == 0 ? 1 : level;
+    return (uint32_t)(features >> FRAME_FEATURE_FORMAT_SHIFT) &
+           FRAME_FEATURE_FORMAT_MASK;
 }
 
 /* --- frames --- */

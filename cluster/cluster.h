@@ -33,19 +33,14 @@ struct cluster;
 #define CLUSTER_FRAME_USER 64 /* first kind that is the user's */
 
 /* What a node says of itself in its hello. */
-#define CLUSTER_FEATURE_BLANK          1u  /* made to join, and it has nothing yet */
-#define CLUSTER_FEATURE_NEW            2u  /* it has only what data init made */
-#define CLUSTER_FEATURE_LOGINS         4u  /* it takes known logins of others */
-#define CLUSTER_FEATURE_AGREEMENT      8u  /* it takes what others say they applied */
-#define CLUSTER_FEATURE_ARCHIVE        16u /* it takes frames about archives */
-#define CLUSTER_FEATURE_KEYS           32u /* it takes commands that access keys give */
-#define CLUSTER_FEATURE_MERGE          64u /* it gives segments that are not whole */
-/* The highest level of records that it reads; a node that says none reads 1. */
-#define CLUSTER_FEATURE_LEVEL(level)   ((uint64_t)(level) << 8)
+#define CLUSTER_FEATURE_BLANK                   1u /* made to join, and it has nothing yet */
+#define CLUSTER_FEATURE_NEW                     2u /* it has only what data init made */
+/* The highest format version that the node supports. */
+#define CLUSTER_FEATURE_FORMAT_VERSION(version) ((uint64_t)(version) << 8)
 /* What its data were restored from: two nodes that say something else do not talk. 0:
  * they were not restored, or it joined later. */
-#define CLUSTER_FEATURE_ORIGIN(origin) ((uint64_t)(origin) << 32)
-uint32_t cluster_feature_level(uint64_t features);
+#define CLUSTER_FEATURE_ORIGIN(origin)          ((uint64_t)(origin) << 32)
+uint32_t cluster_feature_format_version(uint64_t features);
 
 struct cluster_peer_info {
     uint64_t id;

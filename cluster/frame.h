@@ -18,11 +18,8 @@
  *   0      4    "HFcl"
  *   4      4    protocol version
  *   8      8    feature bits: 0: it has nothing yet (it was made to join);
- *               1: it has only what data init made; 2: it takes known logins;
- *               3: it takes what others say they have applied (agreement);
- *               4: it takes frames about archives; 5: commands of access keys;
- *               6: it gives segments of archives that are not whole;
- *               8 to 15: the highest level of records that it reads, 0 = 1;
+ *               1: it has only what data init made;
+ *               8 to 15: the highest format version that it supports;
  *               32 to 63: what its data were restored from, 0 = they were not
  *   16     16   cluster id
  *   32     8    node id
@@ -39,15 +36,15 @@
 
 #define FRAME_HEAD_BYTES      12
 #define FRAME_HELLO_BYTES_MAX 1024 /* limit of a body until both hellos are there */
-#define FRAME_VERSION         1    /* ours */
-#define FRAME_VERSION_OLDEST  1    /* that we still speak */
+#define FRAME_VERSION         2    /* ours; 1 was used only before the first release */
+#define FRAME_VERSION_OLDEST  2    /* that we still speak */
 #define FRAME_CLUSTER_ID      16
 #define FRAME_ADDRESS_MAX     128 /* with the final NUL */
 
 #define FRAME_FEATURE_BLANK        1u
 #define FRAME_FEATURE_NEW          2u
-#define FRAME_FEATURE_LEVEL_SHIFT  8
-#define FRAME_FEATURE_LEVEL_MASK   0xffu
+#define FRAME_FEATURE_FORMAT_SHIFT 8
+#define FRAME_FEATURE_FORMAT_MASK  0xffu
 #define FRAME_FEATURE_ORIGIN_SHIFT 32
 
 enum frame_kind {

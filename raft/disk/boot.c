@@ -40,13 +40,12 @@ disk_lock(struct disk *d, struct disk_error *e)
 
 /* One copy: ST_OK, ST_CORRUPT when it is not whole, ST_VERSION. */
 static enum status
-read_copy_of_meta(struct disk *d, int i, struct disk_meta *m)
+read_copy_of_meta(struct disk *d, int i, uint8_t bytes[META_BYTES], struct disk_meta *m)
 {
-    uint8_t bytes[META_BYTES];
     d->meta_fd[i] = openat(d->dir_fd, meta_name[i], O_RDWR | O_CLOEXEC);
     if (d->meta_fd[i] < 0)
         return errno == ENOENT ? ST_NOTFOUND : ST_IO;
-    int rv = disk_read_at(d->meta_fd[i], bytes, sizeof bytes, 0);
+    int rv = disk_read_at(d->meta_fd[i], bytes, META_BYTES, 0);
     if (rv < 0)
         return ST_IO;
     return rv > 0 ? ST_CORRUPT : disk_meta_get(bytes, m);
@@ -55,14 +54,15 @@ read_copy_of_meta(struct disk *d, int i, struct disk_meta *m)
 enum status
 disk_read_meta(struct disk *d, struct disk_error *e)
 {
+    uint8_t bytes[2][META_BYTES];
     struct disk_meta m[2];
     enum status st[2];
     for (int i = 0; i < 2; i++)
-        st[i] = read_copy_of_meta(d, i, &m[i]);
+        st[i] = read_copy_of_meta(d, i, bytes[i], &m[i]);
     for (int i = 0; i < 2; i++)
         if (st[i] == ST_VERSION || st[i] == ST_IO) {
             disk_error_set(e, "%s/%s: %s", d->dir, meta_name[i],
-                           st[i] == ST_VERSION ? "written by a newer version"
+                           st[i] == ST_VERSION ? disk_version_error(bytes[i])
                                                : strerror(errno));
             return st[i];
         }
@@ -144,7 +144,7 @@ disk_read_boot(struct disk *d, const char *boot_id, struct disk_error *e)
             st = disk_boot_get(bytes, &d->boot);
         close(fd);
         if (st == ST_VERSION) {
-            disk_error_set(e, "%s/boot: written by a newer version", d->dir);
+            disk_error_set(e, "%s/boot: %s", d->dir, disk_version_error(bytes));
             return ST_VERSION;
         }
         is_known = st == ST_OK;

@@ -83,7 +83,7 @@ struct disk_options {
  *   ST_DENIED    it belongs to another node or cluster
  *   ST_EXISTS    another process has it open
  *   ST_CORRUPT   damaged; nothing was changed
- *   ST_VERSION   written by a newer version
+ *   ST_VERSION   written by a newer or a pre-release version
  *   ST_FULL, ST_IO */
 enum status disk_open(const struct disk_options *options,
                       struct disk **ret_disk,

@@ -6,8 +6,6 @@
 #include <assert.h>
 #include <string.h>
 
-#define FORMAT_VERSION 1
-
 static const uint8_t segment_magic[8] = "HFSEGMNT";
 static const uint8_t meta_magic[8] = "HFMETADT";
 static const uint8_t boot_magic[8] = "HFBOOTID";
@@ -19,14 +17,23 @@ check_frame(const uint8_t *in, size_t size, const uint8_t magic[8])
 {
     if (memcmp(in, magic, 8) != 0 || crc32c(0, in, size - 4) != get_u32(in + size - 4))
         return ST_CORRUPT;
-    return get_u32(in + 8) == FORMAT_VERSION ? ST_OK : ST_VERSION;
+    return get_u32(in + 8) == DISK_FILE_VERSION ? ST_OK : ST_VERSION;
+}
+
+const char *
+disk_version_error(const uint8_t *header)
+{
+    if (get_u32(header + 8) >= DISK_FILE_VERSION)
+        return "written by a newer version of Holdfast: upgrade this node";
+    return "written by a pre-release version of Holdfast, whose data this version "
+           "cannot read: create a new cluster with empty data directories";
 }
 
 static void
 put_frame(uint8_t *out, size_t size, const uint8_t magic[8])
 {
     memcpy(out, magic, 8);
-    put_u32(out + 8, FORMAT_VERSION);
+    put_u32(out + 8, DISK_FILE_VERSION);
     put_u32(out + size - 4, crc32c(0, out, size - 4));
 }
 

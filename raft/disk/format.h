@@ -5,6 +5,9 @@
 #include "base/limits.h"
 #include "raft/disk/disk.h"
 
+/* The version in every file header. Version 1 was used only before the first release. */
+#define DISK_FILE_VERSION 2
+
 #define SEGMENT_HEAD_BYTES 64
 #define RECORD_HEAD_BYTES  48
 #define META_BYTES         128
@@ -12,6 +15,10 @@
 #define IMAGE_HEAD_BYTES   4096
 #define IMAGE_CHUNK_HEAD   8
 #define IMAGE_CHUNK_BYTES  LIMIT_SNAPSHOT_CHUNK
+
+/* Returns the error message for a file header that a decoder refused with ST_VERSION.
+ * The message is a static string. */
+const char *disk_version_error(const uint8_t *header);
 
 struct segment_head {
     uint64_t number;

@@ -3,7 +3,6 @@
 
 #include "broker/inside.h"
 #include "broker/operate.h"
-#include "queue/level.h"
 #include "queue/subscription.h"
 
 #include <string.h>
@@ -68,8 +67,6 @@ broker_set_access(struct broker *b,
     const char *error = NULL;
     if (!b->is_leading)
         return ST_NOTLEADER;
-    if (b->state->level < HF_LEVEL_PULL)
-        return ST_VERSION;
     if (!is_word(access->id, LIMIT_ACCESS_ID_BYTES) ||
         !is_word(access->secrets[0], LIMIT_ACCESS_SECRET_BYTES) ||
         access_rules_parse(access->rules, &key, &error) != ST_OK)

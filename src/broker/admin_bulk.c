@@ -17,10 +17,9 @@ code_of(enum status st)
         return FAILURE_NO_MESSAGE;
     case ST_CORRUPT:
         return FAILURE_DAMAGED;
-    case ST_VERSION:
-        return FAILURE_LEVEL;
     case ST_FULL:
         return FAILURE_NO_ROOM;
+    case ST_VERSION:
     case ST_AGAIN:
     case ST_NOMEM:
     case ST_INVALID:

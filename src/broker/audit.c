@@ -8,7 +8,6 @@
 #include "broker/inside.h"
 #include "queue/access.h"
 #include "queue/events.h"
-#include "queue/level.h"
 #include "queue/run.h"
 #include "queue/subscription.h"
 #include "queue/sweep.h"
@@ -32,12 +31,6 @@ broker_set_actor(struct broker *b, const struct actor *actor)
         b->actor = *actor;
     else
         actor_set(&b->actor, ACTOR_CLUSTER, VIA_NONE, slice_of(NULL, 0));
-}
-
-bool
-audit_is_on(const struct broker *b)
-{
-    return b->state->level >= HF_LEVEL_TOPICS;
 }
 
 /* q may be NULL. What is done to a NAME.dlq is its subscription's, and seen with that. */
@@ -71,18 +64,16 @@ begin(const struct broker *b,
 static void
 finish(struct broker *b, struct draft *d)
 {
-    if (audit_is_on(b)) {
-        struct record record;
-        record.type = RECORD_EVENT;
-        record.queue = 0;
-        record.event = d->fields;
-        record.event.details = slice_of(d->details.data, d->details.size);
-        assert(batch_flight(&b->batches, batch_open_number(b))->is_sync);
-        batch_add(b, NULL, &record); /* first: it may borrow from an event that goes */
-        b->event_totals.dropped += events_add(b->state, &record.event);
-        b->event_totals.added[d->fields.action]++;
-        events_push(b, events_newest(b->state));
-    }
+    struct record record;
+    record.type = RECORD_EVENT;
+    record.queue = 0;
+    record.event = d->fields;
+    record.event.details = slice_of(d->details.data, d->details.size);
+    assert(batch_flight(&b->batches, batch_open_number(b))->is_sync);
+    batch_add(b, NULL, &record); /* first: it may borrow from an event that goes */
+    b->event_totals.dropped += events_add(b->state, &record.event);
+    b->event_totals.added[d->fields.action]++;
+    events_push(b, events_newest(b->state));
     bytes_fini(&d->details);
 }
 
@@ -218,11 +209,11 @@ audit_record(struct broker *b, const struct record *record)
 }
 
 void
-audit_level(struct broker *b)
+audit_format_version(struct broker *b)
 {
     struct draft d;
-    begin(b, &d, EVENT_LEVEL, NULL);
-    json_put_u64(&d.w, "level", b->state->level);
+    begin(b, &d, EVENT_FORMAT_VERSION, NULL);
+    json_put_u64(&d.w, "format_version", b->state->format_version);
     finish(b, &d);
 }
 

@@ -1,5 +1,5 @@
 /* Audit: the leader says what it decides, and for whom, in events (queue/events.h).
- * broker/events.h has who reads them. Below HF_LEVEL_TOPICS there are none.
+ * broker/events.h has who reads them.
  *
  * Nobody passes an actor from function to function: the broker has a current one, which
  * is set where a request comes in. */
@@ -18,10 +18,9 @@ void broker_set_actor(struct broker *b, const struct actor *actor);
 /* --- For src/broker. Each adds an event to the open batch, which the caller has begun as
  * one that is synced: an event that was read must never be lost. --- */
 
-bool audit_is_on(const struct broker *b);
 /* Of a record that changes or deletes something, before it is applied; most have none. */
 void audit_record(struct broker *b, const struct record *record);
-void audit_level(struct broker *b);
+void audit_format_version(struct broker *b);
 /* A new queue, topic or subscription. */
 void audit_creation(struct broker *b, const struct queue *q);
 /* EVENT_FILTER, EVENT_PAUSE or EVENT_RESUME, once it is applied. */

@@ -99,8 +99,7 @@ struct queue_spec {
     uint64_t settings[SETTING_COUNT];
 };
 /* ST_NOTLEADER, ST_EXISTS, ST_INVALID (name: 1 to 120 of A-Z a-z 0-9 - _ .), ST_RANGE
- * (too many queues), ST_VERSION (the cluster's level is too low for its name or
- * settings), ST_FULL (no room). ret_batch: committed when
+ * (too many queues), ST_FULL (no room). ret_batch: committed when
  * broker_committed reaches it. */
 enum status broker_create_queue(struct broker *b,
                                 const struct queue_spec *spec,
@@ -113,7 +112,7 @@ void broker_set_queue_settings(struct broker *b, const uint64_t *settings);
 enum status
 broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch) MUST_USE;
 /* The same for a login, for settings (read-only ones too; ST_RANGE: a value outside its
- * range; ST_VERSION: the cluster's level is too low; ST_EXISTS: the key mode changes only
+ * range; ST_EXISTS: the key mode changes only
  * while the queue is empty; ST_CONFLICT: a subscription's dead-letters-to never does)
  * and for a dead letter that goes back among the waiting ones
  * with its id (ST_NOTFOUND: no such queue, or no such message in its DLQ; ST_CORRUPT:
@@ -130,16 +129,14 @@ enum status broker_redrive(struct broker *b,
                            struct slice name,
                            const struct uuid *id,
                            uint64_t *ret_batch) MUST_USE;
-/* The cluster's level (queue/level.h), which is never lowered. Who asks has made sure
- * that the program of every member knows it. ST_EXISTS: it is that or above already;
- * ST_RANGE: above HF_LEVEL_NOW; ST_NOTLEADER. */
-enum status
-broker_raise_level(struct broker *b, uint32_t level, uint64_t *ret_batch) MUST_USE;
-/* What was decided, perhaps not committed yet. On a follower: what is applied. */
-uint32_t broker_level(const struct broker *b);
-/* A cluster in which no queue was ever made: there is nothing that an older program
- * would have to read, and the level may be raised without asking an operator. */
-bool broker_is_new_cluster(const struct broker *b);
+/* Raises the cluster's format version (queue/format_version.h). The caller must have
+ * checked that every member supports it. Returns ST_EXISTS if the cluster is already at
+ * or above that version, ST_RANGE above FORMAT_VERSION_CURRENT, or ST_NOTLEADER. */
+enum status broker_raise_format_version(struct broker *b,
+                                        uint32_t version,
+                                        uint64_t *ret_batch) MUST_USE;
+/* Returns the cluster's format version. On the leader it may be uncommitted. */
+uint32_t broker_format_version(const struct broker *b);
 /* Bytes on the sockets of a queue's clients since the last call, for usage rows. */
 void
 broker_add_usage(struct broker *b, uint32_t queue, uint64_t sent, uint64_t received);

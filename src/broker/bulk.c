@@ -17,7 +17,6 @@
 #include "broker/dispatch.h"
 #include "broker/inside.h"
 #include "broker/part.h"
-#include "queue/level.h"
 #include "queue/sweep.h"
 #include "queue/trail.h"
 
@@ -195,8 +194,6 @@ bulk_run(struct broker *b,
     struct found found = {.text = bulk->text};
     struct bulk_result result = {.count = 0};
     assert(!bulk->is_redrive || bulk->places == SWEEP_DEAD);
-    if (b->state->level < HF_LEVEL_SWEEPS)
-        return ST_VERSION;
     if (bulk->is_redrive && b->is_full && !is_dry)
         return ST_FULL;
     /* Not for expiry: NAME.dlq has a retention of its own. */
@@ -211,7 +208,7 @@ bulk_run(struct broker *b,
     struct queue_totals *totals = &part->queue->totals;
     look(part->queue, bulk, &found, &result);
     if (!is_dry && result.count > 0) {
-        bool is_audited = audit_is_on(b) && !bulk->is_expiry;
+        bool is_audited = !bulk->is_expiry;
         decide(b, part, &found, is_audited);
         if (is_audited)
             audit_sweep(b, part->queue, &found.fields, found.text != NULL,

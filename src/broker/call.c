@@ -8,7 +8,6 @@
 #include "broker/inside.h"
 #include "broker/lease.h"
 #include "queue/leased.h"
-#include "queue/level.h"
 #include "queue/subscription.h"
 
 void
@@ -49,10 +48,6 @@ may_browse(const struct broker *b, const struct queue *q, const struct call *cal
 void
 call_handle(struct broker *b, struct call *call)
 {
-    if (b->state->level < HF_LEVEL_PULL) {
-        call_refuse(b, call, FAILURE_LEVEL);
-        return;
-    }
     const struct queue *q =
         state_queue_by_name(b->state, slice_of(call->queue, call->queue_size));
     if (access_denies(b->state, q, &call->verdict)) {

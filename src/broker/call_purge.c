@@ -66,7 +66,7 @@ sweep(struct broker *b, struct part *part)
     broker_set_actor(b, &purge->call->actor);
     enum status status = bulk_run(b, part, &bulk, false, &result);
     broker_set_actor(b, NULL);
-    assert(status == ST_OK); /* the level was asked for, and a purge needs no room */
+    assert(status == ST_OK); /* a purge needs no disk space */
     (void)status;
     purge->has_seen = true;
     purge->seen = result.seen;

@@ -26,8 +26,6 @@ code_of(enum status status)
         return 0;
     case ST_NOTFOUND:
         return FAILURE_NO_QUEUE;
-    case ST_VERSION:
-        return FAILURE_LEVEL;
     case ST_FULL:
         return FAILURE_NO_ROOM;
     case ST_CONFLICT:
@@ -36,6 +34,7 @@ code_of(enum status status)
     case ST_EXISTS:
     case ST_INVALID:
         return FAILURE_SETTING;
+    case ST_VERSION:
     case ST_AGAIN:
     case ST_NOMEM:
     case ST_NOTLEADER:

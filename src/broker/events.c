@@ -7,7 +7,6 @@
 #include "broker/inside.h"
 #include "broker/rights.h"
 #include "queue/events.h"
-#include "queue/level.h"
 
 #include <assert.h>
 
@@ -55,7 +54,7 @@ put_event(struct json_writer *w, const struct kept_event *e, enum sight sight)
     static const char *const vias[VIA_COUNT] = {"",    "control", "wss",
                                                 "sqs", "smq",     "amqp"};
     const struct record_event *f = &e->fields;
-    /* The admin port is the control socket for keys; so older nodes can read its events. */
+    /* An access key can send admin commands only over HTTPS. */
     bool is_https = f->via == VIA_CONTROL && f->actor_kind == ACTOR_KEY;
     json_object_begin(w, NULL);
     json_put_u64(w, "number", e->number);
@@ -173,8 +172,6 @@ events_answer(struct broker *b, struct client *c, struct request *r)
     struct access_key key;
     struct viewer viewer = viewer_of(b, c, &key);
     struct json_writer w;
-    if (b->state->level < HF_LEVEL_TOPICS)
-        return FAILURE_LEVEL;
     if (fields->has_subscribe && list_is_linked(&c->in_listeners))
         list_remove(&c->in_listeners);
     if (wants_pushes && !events_may_listen(b, c))

@@ -87,7 +87,7 @@ expire(struct broker *b, struct part *part, struct bulk *bulk)
     struct bulk_result result;
     bulk->is_expiry = true;
     enum status status = bulk_run(b, part, bulk, false, &result);
-    assert(status == ST_OK); /* the setting needs a higher level than a purge */
+    assert(status == ST_OK); /* a purge needs no disk space */
     (void)status;
     return !result.has_more;
 }

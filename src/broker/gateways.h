@@ -2,7 +2,7 @@
  * its term (src/gateway has the other end, and the whole picture).
  *
  * The parcels of one gateway have an origin, and a client is (origin, conn). Origin 0 is
- * nobody's: operators' commands, and tests. From HF_LEVEL_STAY on the broker writes
+ * nobody's: operators' commands, and tests. The broker writes
  * receipts for all others (broker/receipts.h). For a broker that leads; core thread only. */
 #ifndef HF_BROKER_GATEWAYS_H
 #define HF_BROKER_GATEWAYS_H

@@ -8,7 +8,6 @@
 #include "broker/effects.h"
 #include "broker/inside.h"
 #include "broker/session.h"
-#include "queue/level.h"
 
 #include <string.h>
 
@@ -45,8 +44,6 @@ static unsigned
 find_part(struct broker *b, const struct link_fields *link, struct part **ret_part)
 {
     struct slice name = slice_of(link->name, link->name_size);
-    if (b->state->level < HF_LEVEL_LINKS)
-        return FAILURE_LEVEL;
     const struct queue *found = state_queue_by_name(b->state, name);
     if (access_denies(b->state, found, &link->verdict))
         return FAILURE_DLQ_RIGHT;

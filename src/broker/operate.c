@@ -17,7 +17,7 @@
 #include "broker/part.h"
 #include "broker/runner.h"
 #include "broker/session.h"
-#include "queue/level.h"
+#include "queue/format_version.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
 
@@ -38,7 +38,7 @@ broker_is_host_label(struct slice name)
 }
 
 static enum status
-check_name(struct slice name, uint32_t level)
+check_name(struct slice name)
 {
     for (size_t i = 0; i < name.size; i++) {
         uint8_t c = name.data[i];
@@ -48,7 +48,7 @@ check_name(struct slice name, uint32_t level)
     }
     if (name.size == 0 || name.size > LIMIT_QUEUE_NAME_BYTES)
         return ST_INVALID;
-    return level < HF_LEVEL_PULL && !broker_is_host_label(name) ? ST_VERSION : ST_OK;
+    return ST_OK;
 }
 
 uint64_t
@@ -63,32 +63,26 @@ operate_decide(struct broker *b, const struct record *record)
 }
 
 uint32_t
-broker_level(const struct broker *b)
+broker_format_version(const struct broker *b)
 {
-    return b->state->level;
-}
-
-bool
-broker_is_new_cluster(const struct broker *b)
-{
-    return b->state->next_queue == 1;
+    return b->state->format_version;
 }
 
 enum status
-broker_raise_level(struct broker *b, uint32_t level, uint64_t *ret_batch)
+broker_raise_format_version(struct broker *b, uint32_t version, uint64_t *ret_batch)
 {
     if (!b->is_leading)
         return ST_NOTLEADER;
-    if (level > HF_LEVEL_NOW)
+    if (version > FORMAT_VERSION_CURRENT)
         return ST_RANGE;
-    if (level <= b->state->level)
+    if (version <= b->state->format_version)
         return ST_EXISTS;
     struct record record;
-    record.type = RECORD_LEVEL;
+    record.type = RECORD_FORMAT_VERSION;
     record.queue = 0;
-    record.level = level;
+    record.format_version = version;
     *ret_batch = operate_decide(b, &record);
-    audit_level(b);
+    audit_format_version(b);
     return ST_OK;
 }
 
@@ -104,15 +98,13 @@ operate_check_queue(const struct broker *b, const struct queue_spec *spec)
     const struct state *s = b->state;
     if (!b->is_leading)
         return ST_NOTLEADER;
-    enum status status = check_name(spec->name, s->level);
+    enum status status = check_name(spec->name);
     if (status != ST_OK)
         return status;
     if (state_queue_by_name(s, spec->name) != NULL)
         return ST_EXISTS;
-    if (s->queue_count >= LEVEL_QUEUES(s->level) || !operate_has_queue_ids(b, 1))
+    if (s->queue_count >= LIMIT_QUEUES || !operate_has_queue_ids(b, 1))
         return ST_RANGE;
-    if (settings_level(spec->settings) > s->level)
-        return ST_VERSION;
     return b->is_full ? ST_FULL : ST_OK;
 }
 
@@ -126,7 +118,6 @@ operate_create_queue(struct broker *b, const struct queue_spec *spec)
     record.create.name = spec->name;
     record.create.tier = spec->tier;
     memcpy(record.create.settings, spec->settings, sizeof spec->settings);
-    record.create.named = settings_named(s->level);
     memcpy(record.create.logins, spec->logins, sizeof spec->logins);
     batch_begin_now(b, true); /* created_ms is the stamp */
     operate_decide(b, &record);
@@ -201,8 +192,6 @@ broker_set_login(struct broker *b,
     enum status st = part_led_queue(b, name, &q);
     if (st != ST_OK)
         return st;
-    if (set->keep_until_ms != 0 && b->state->level < HF_LEVEL_KEPT_LOGINS)
-        return ST_VERSION;
     struct record record;
     record.type = RECORD_LOGIN_SET;
     record.queue = q->number;
@@ -250,8 +239,6 @@ broker_set_settings(struct broker *b,
         const struct setting_info *info = setting_info(set->items[i].id);
         if (set->items[i].value < info->least || set->items[i].value > info->most)
             return ST_RANGE;
-        if (set->items[i].id >= settings_count(b->state->level))
-            return ST_VERSION;
         if (set->items[i].id == SETTING_KEY_MODE && q->counts.messages > 0 &&
             set->items[i].value != q->settings[SETTING_KEY_MODE])
             return ST_EXISTS;
@@ -381,7 +368,7 @@ broker_redrive(struct broker *b,
     if (b->is_full)
         return ST_FULL;
     struct part *part = part_of(q);
-    uint64_t stamp_ms = batch_begin_now(b, m->fields.durability == 2 || audit_is_on(b));
+    uint64_t stamp_ms = batch_begin_now(b, true); /* audit events are synced */
     struct record_message fields = {.id = m->id, .order = q->next_order};
     message_release(b->state, m, fields.order, stamp_ms);
     q->totals.redriven++;

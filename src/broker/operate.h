@@ -38,7 +38,7 @@ struct bulk_result {
 
 /* One step, in one entry, so it happens whole or not at all: at most
  * LIMIT_SWEEP_MESSAGES are looked at. is_dry: only looks. ST_NOTLEADER, ST_NOTFOUND (no
- * such queue), ST_VERSION (the cluster's level is below HF_LEVEL_SWEEPS), ST_FULL (no
+ * such queue), ST_FULL (no
  * room, for a redrive). A subscription's dead letters are counted and purged in its
  * NAME.dlq; only a run redrives them. */
 enum status broker_bulk(struct broker *b,
@@ -69,8 +69,7 @@ enum status operate_check_queue(const struct broker *b,
                                 const struct queue_spec *spec) MUST_USE;
 struct queue *operate_create_queue(struct broker *b, const struct queue_spec *spec);
 
-/* Whether a queue of that name can be reached by a host name. Older programs know only
- * such names. */
+/* Whether a queue of that name can be reached by a host name. */
 bool broker_is_host_label(struct slice name);
 
 /* Ends a session, saved or not, with its connection; what it held goes to others.

@@ -12,7 +12,6 @@
 #include "broker/fanout.h"
 #include "broker/inside.h"
 #include "queue/dedup.h"
-#include "queue/level.h"
 
 #include <assert.h>
 
@@ -77,9 +76,6 @@ publish_check(const struct broker *b,
     if (q->counts.memory_bytes + part->taken_bytes + cost >
         q->settings[SETTING_MAX_MESSAGES_MEMORY])
         return FAILURE_QUEUE_MEMORY;
-    if (message_fields_level(&publish->fields) > b->state->level ||
-        (publish->dedup_size > 0 && b->state->level < HF_LEVEL_PULL))
-        return FAILURE_LEVEL;
     if (!is_sound(publish))
         return FAILURE_INTERNAL;
     if (b->is_memory_short || broker_kept_bytes(b) + cost > b->messages_most)

@@ -13,8 +13,8 @@ struct queue;
  * bodies, keys and attributes. The check includes every record that the messages can cause
  * before the request's reply, so an admitted request always fits in one log entry. */
 bool publish_fits_entry(const struct queue *q, unsigned count, uint64_t total_bytes);
-/* 0, or why the queue does not take it now: it is too large, the queue is full, the cluster's level lacks one of
- * the fields, a field is not as its protocol has to make it, there is no memory, or it
+/* 0, or why the queue does not take it now: it is too large, the queue is full, a
+ * field is not as its protocol has to make it, there is no memory, or it
  * would grow the log and the disks have no room. A copy queue minds memory alone. */
 unsigned publish_check(const struct broker *b,
                        const struct part *part,

@@ -4,7 +4,6 @@
 #include "broker/inside.h"
 #include "parcel/call.h"
 #include "parcel/item.h"
-#include "queue/level.h"
 
 #include <assert.h>
 #include <string.h>
@@ -32,8 +31,7 @@ find_origin(struct broker *b, uint16_t number)
 static struct origin *
 origin_of(struct broker *b, const struct parcel *parcel)
 {
-    bool has_receipts = parcel->origin != 0 && b->state->level >= HF_LEVEL_STAY;
-    return has_receipts ? find_origin(b, parcel->origin) : NULL;
+    return parcel->origin != 0 ? find_origin(b, parcel->origin) : NULL;
 }
 
 uint16_t
@@ -120,7 +118,7 @@ struct deciding
 receipts_begin(struct broker *b, const struct parcel *parcel, bool needs_now)
 {
     struct deciding outer = b->batches.deciding;
-    if (parcel->origin != 0 && b->state->level >= HF_LEVEL_STAY)
+    if (parcel->origin != 0)
         b->batches.deciding = (struct deciding){parcel, needs_now, outer.is_tied};
     return outer;
 }

@@ -11,7 +11,6 @@
 #include "broker/delay.h"
 #include "broker/dispatch.h"
 #include "broker/inside.h"
-#include "queue/level.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
 #include "queue/trail.h"
@@ -404,8 +403,6 @@ broker_start_run(struct broker *b, const struct queue *q, const struct run_spec 
     };
     if (spec->key.size > 0)
         memcpy(run.key, spec->key.data, spec->key.size);
-    if (b->state->level < HF_LEVEL_RUNS)
-        return FAILURE_LEVEL;
     unsigned code = run_is_replay(run.kind) ? plan_replay(b, q, spec, &run)
                                             : plan_move(b, q, spec, &run);
     if (code != 0)

@@ -31,7 +31,7 @@ struct run_spec {
 /* Both are for a broker that leads, and give 0 or a failure (parcel/failure.h), after
  * which nothing has changed. What they did rests on broker_barrier(). */
 
-/* The new run is the queue's newest. FAILURE_LEVEL, FAILURE_NO_TARGET, FAILURE_RUNS,
+/* The new run is the queue's newest. FAILURE_NO_TARGET, FAILURE_RUNS,
  * FAILURE_NO_ROOM. Of a subscription and its NAME.dlq: FAILURE_PAUSED, FAILURE_DAY_LIMIT.
  * Replays: FAILURE_NO_SUBSCRIPTION, FAILURE_RANGE (the topic's since_ms says what there
  * is; a time before the topic was made is fine while its archive has lost nothing). */

@@ -8,7 +8,6 @@
 #include "broker/inside.h"
 #include "broker/lease.h"
 #include "broker/timer.h"
-#include "queue/level.h"
 
 #include <assert.h>
 
@@ -248,11 +247,10 @@ void
 session_finish(struct broker *b, struct seat *seat)
 {
     struct part *part = seat->part;
-    bool is_known = b->state->level >= HF_LEVEL_TRAILS;
     if (tree_is_linked(&seat->in_saved))
         tree_remove(&part->saved, &seat->in_saved);
     seat_leave(seat);
-    seat_end(b, seat, is_known ? RECORD_SESSION_CLOSE : RECORD_SESSION_END);
+    seat_end(b, seat, RECORD_SESSION_CLOSE);
     sessions_schedule(b, part);
 }
 

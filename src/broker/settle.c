@@ -8,7 +8,6 @@
 #include "broker/inside.h"
 #include "broker/lease.h"
 #include "broker/session.h"
-#include "queue/level.h"
 #include "queue/trail.h"
 
 #include <assert.h>
@@ -16,10 +15,7 @@
 /* 0, or the lowest code: that there is no such message comes before a bad ack, which
  * the parser may have found. */
 static unsigned
-check(const struct broker *b,
-      const struct client *c,
-      const struct request *r,
-      struct message **ret_message)
+check(const struct client *c, const struct request *r, struct message **ret_message)
 {
     if (r->code != 0 && r->code < FAILURE_NO_MESSAGE)
         return r->code;
@@ -31,8 +27,6 @@ check(const struct broker *b,
         return r->code;
     if (r->settle.outcome == OUTCOME_REJECT && m->fields.durability == 0 && !c->is_link)
         return FAILURE_NACK;
-    if (r->settle.outcome == OUTCOME_RELEASE && b->state->level < HF_LEVEL_PULL)
-        return FAILURE_LEVEL;
     *ret_message = m;
     return 0;
 }
@@ -84,7 +78,7 @@ carry_out(struct broker *b, struct message *m, const struct settle_fields *settl
 }
 
 /* Keeps the reason with the message, wherever that is now. False: it is not kept,
- * because the message is gone or has no trail, or the cluster's level has no reasons. */
+ * because the message is gone or has no trail. */
 static bool
 keep_reason(struct broker *b, const struct queue *q, const struct settle_fields *settle)
 {
@@ -93,8 +87,7 @@ keep_reason(struct broker *b, const struct queue *q, const struct settle_fields 
     struct slice text = blob_slice(settle->reason);
     if (m == NULL && target != NULL)
         m = queue_message(target, &settle->id);
-    if (m == NULL || m->trail == NULL || b->state->level < HF_LEVEL_LINKS ||
-        !trail_is_text(text))
+    if (m == NULL || m->trail == NULL || !trail_is_text(text))
         return false;
     struct record record;
     record.type = RECORD_REASON;
@@ -110,7 +103,7 @@ void
 settle_handle(struct broker *b, struct client *c, struct request *r)
 {
     struct message *m = NULL;
-    unsigned code = check(b, c, r, &m);
+    unsigned code = check(c, r, &m);
     if (code != 0) {
         reply_refuse(b, c, r, code, batch_read_tag(b));
         seat_update(b, c->seat);

@@ -7,7 +7,6 @@
 #include "broker/inside.h"
 #include "broker/timer.h"
 #include "queue/history.h"
-#include "queue/level.h"
 
 #include <assert.h>
 #include <string.h>
@@ -142,14 +141,10 @@ is_zero(const uint64_t *columns, uint32_t count)
 /* A queue that nobody uses says so once, and then no more: who reads its rows finds the
  * others by that (collect_idle()). So ten thousand such queues do not grow. */
 static bool
-is_idle(const struct broker *b,
-        const struct history *rows,
-        const uint64_t *columns,
-        uint32_t count)
+is_idle(const struct history *rows, const uint64_t *columns, uint32_t count)
 {
     const struct history_row last = history_row_before(rows, UINT64_MAX);
-    return b->state->level >= HF_LEVEL_PULL && last.at_secs != 0 &&
-           is_zero(last.columns, count) && is_zero(columns, count);
+    return last.at_secs != 0 && is_zero(last.columns, count) && is_zero(columns, count);
 }
 
 void
@@ -162,7 +157,7 @@ stats_row(struct broker *b, struct part *part)
     record.queue = part->queue->number;
     record.stats.at_secs = row_time(b, part, SETTING_STATS_FREQUENCY_SECS);
     part_live(b, part, record.stats.columns);
-    if (!is_idle(b, part->queue->stats, record.stats.columns, STATS_COLUMNS))
+    if (!is_idle(part->queue->stats, record.stats.columns, STATS_COLUMNS))
         add(b, &record);
     trim(b, part, false);
     schedule(b, part, TIMER_STATS, SETTING_STATS_FREQUENCY_SECS);
@@ -183,7 +178,7 @@ usage_row(struct broker *b, struct part *part)
         .has_ipv4 = b->has_ipv4,
     };
     part->net_sent = part->net_received = part->written = 0;
-    if (!is_idle(b, part->queue->usage, record.usage.columns, USAGE_COLUMNS))
+    if (!is_idle(part->queue->usage, record.usage.columns, USAGE_COLUMNS))
         add(b, &record);
     trim(b, part, true);
     schedule(b, part, TIMER_USAGE, SETTING_USAGE_FREQUENCY_SECS);
@@ -227,7 +222,7 @@ struct collector {
     uint32_t capacity;
     uint32_t columns;
     bool is_failed;
-    uint64_t period_secs;    /* 0: each row was written */
+    uint64_t period_secs;    /* interval between rows */
     uint64_t first_secs;     /* of the day */
     struct history_row last; /* the row before */
 };
@@ -262,7 +257,7 @@ collect_idle(struct collector *to, uint64_t before_secs)
     struct history_row row = to->last;
     uint64_t from_secs =
         row.at_secs + 1 > to->first_secs ? row.at_secs + 1 : to->first_secs;
-    if (to->period_secs == 0 || row.at_secs == 0 || !is_zero(row.columns, to->columns))
+    if (row.at_secs == 0 || !is_zero(row.columns, to->columns))
         return;
     row.at_secs = (from_secs + to->period_secs - 1) / to->period_secs * to->period_secs;
     for (; row.at_secs < before_secs; row.at_secs += to->period_secs)
@@ -295,10 +290,9 @@ stats_read(const struct broker *b,
         .columns = is_usage ? USAGE_COLUMNS : STATS_COLUMNS,
         .first_secs = day * day_secs,
         .last = history_row_before(rows, day),
+        .period_secs = period_secs(part, is_usage ? SETTING_USAGE_FREQUENCY_SECS
+                                                  : SETTING_STATS_FREQUENCY_SECS),
     };
-    if (b->state->level >= HF_LEVEL_PULL)
-        to.period_secs = period_secs(part, is_usage ? SETTING_USAGE_FREQUENCY_SECS
-                                                    : SETTING_STATS_FREQUENCY_SECS);
     history_day(rows, day, collect_row, &to);
     collect_idle(&to, end_secs <= now_secs ? end_secs : now_secs + 1);
     if (to.is_failed) {

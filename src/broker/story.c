@@ -59,8 +59,8 @@ story_death(const struct message *m)
                           m->given.deliveries_before};
 }
 
-/* What of its present place the trail does not say: at the first level it says nothing,
- * and who has it first is never noted. */
+/* Adds the current state if the history lacks it. The first delivery is never recorded,
+ * and a message of durability 0 has no history. */
 static void
 add_present(struct message_story *story, const struct message *m)
 {

@@ -6,7 +6,6 @@
 #include "broker/inside.h"
 #include "broker/operate.h"
 #include "broker/runner.h"
-#include "queue/level.h"
 
 #include <assert.h>
 #include <string.h>
@@ -18,8 +17,6 @@ static unsigned
 check(const struct broker *b, const struct queue_spec *spec, uint32_t count)
 {
     assert(b->is_leading);
-    if (b->state->level < HF_LEVEL_TOPICS)
-        return FAILURE_LEVEL;
     if (b->state->queue_count + count > LIMIT_QUEUES ||
         !operate_has_queue_ids(b, count))
         return FAILURE_QUEUES;

@@ -1,5 +1,5 @@
-/* Message: only what differs from the server's defaults is written, so that a cluster
- * of a low level, or a copy queue, takes all that it can. */
+/* Message: only what differs from the server's defaults is written, so that a copy
+ * queue takes all that it can. */
 #include "client/message.h"
 
 #include "base/json_walk.h"

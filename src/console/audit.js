@@ -8,7 +8,7 @@ import { refresh } from "./screen.js";
 
 const PAGE_SIZE = 50;
 const FIRST_STRIDE = 200;
-const LEFT_OUT = ["run", "kind", "state", "count", "level", "role"]; // details that add nothing to the sentence
+const LEFT_OUT = ["run", "kind", "state", "count", "format_version", "role"]; // details that add nothing to the sentence
 
 const runKind = ({ kind }) => RUN_KINDS[kind]?.toLowerCase() ?? kind;
 const RUN_ENDS = { finished: "finished", cancelled: "stopped", failed: "could not finish" };
@@ -17,7 +17,7 @@ const RUN_ENDS = { finished: "finished", cancelled: "stopped", failed: "could no
 const DEEDS = {
   "archive.drop": () => "gave up a part of the archive of",
   "archive.shed": () => "made room on the disks with a part of the archive of",
-  "cluster.level": ({ level }) => `raised the level to ${level}`,
+  "cluster.format_version": (details) => `raised the format version to ${details.format_version}`,
   "dlq.purge": (details) => `deleted ${count(details.count, "dead letter")} of`,
   "dlq.redrive": (details) => `retried ${count(details.count, "dead letter")} of`,
   "key.create": () => "created the key",

@@ -14,7 +14,7 @@
 #define NAME_BEGIN      64 /* of a queue's name; the rest stands after the version */
 #define END_MAGIC       "HFBACKND"
 #define MAGIC_BYTES     8
-#define FILE_VERSION    1
+#define FILE_VERSION    2 /* 1 was used only before the first release */
 #define IMAGE_BYTES_MAX (UINT64_C(1) << 50)
 
 enum part {
@@ -181,7 +181,12 @@ take_head(struct backup_reader *r, struct slice s)
         crc32c(0, s.data, BACKUP_HEAD_BYTES - 4))
         return fail(r, ST_CORRUPT, "the head is damaged");
     (void)read_slice(&in, MAGIC_BYTES);
-    if (read_u32(&in) != FILE_VERSION || read_u32(&in) != IMAGE_CHUNK_BYTES)
+    uint32_t version = read_u32(&in);
+    if (version < FILE_VERSION)
+        return fail(r, ST_VERSION,
+                    "written by a pre-release version of Holdfast, whose backups this "
+                    "version cannot read");
+    if (version > FILE_VERSION || read_u32(&in) != IMAGE_CHUNK_BYTES)
         return fail(r, ST_VERSION, "written by a newer version");
     read_copy(&in, i->cluster_id, sizeof i->cluster_id);
     i->node_id = read_u64(&in);

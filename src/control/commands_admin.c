@@ -6,7 +6,6 @@
 #include "broker/rights.h"
 #include "control/commands_args.h"
 #include "protocol/websocket/request.h"
-#include "queue/level.h"
 
 #include <string.h>
 
@@ -82,8 +81,6 @@ run_events(struct command *command)
     if (r->code != 0 || r->parcel.kind != PARCEL_ADMIN || r->admin->events.list == 0) {
         command_fail(command, EXIT_USAGE, "%s",
                      failure_text(r->code != 0 ? r->code : FAILURE_COMMAND));
-    } else if (broker_level(b) < HF_LEVEL_TOPICS && !broker_is_new_cluster(b)) {
-        command_fail_status(command, ST_VERSION, "");
     } else {
         json_write_begin(&w, &command->json);
         json_object_begin(&w, NULL);

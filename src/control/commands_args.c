@@ -3,7 +3,6 @@
 
 #include "base/calendar.h"
 #include "control/caller.h"
-#include "queue/level.h"
 #include "queue/subscription.h"
 
 #include <stdio.h>
@@ -284,17 +283,9 @@ command_find_queue(struct command *command, const struct command_args *args)
 void
 command_fail_status(struct command *command, enum status st, const char *not_found)
 {
-    command->code = st == ST_VERSION ? FAILURE_LEVEL
-                    : st == ST_FULL  ? FAILURE_NO_ROOM
-                                     : 0;
+    command->code = st == ST_FULL ? FAILURE_NO_ROOM : 0;
     if (st == ST_NOTFOUND)
         command_fail(command, EXIT_NOT_FOUND, "%s", not_found);
-    else if (st == ST_VERSION)
-        command_fail(command, EXIT_REFUSED,
-                     "the cluster is at a level that does not have this: when all "
-                     "nodes run this version, raise it with 'holdfastctl cluster "
-                     "level %d'",
-                     HF_LEVEL_NOW);
     else if (st == ST_FULL)
         command_fail(command, EXIT_REFUSED,
                      "there is no room on the disks of a majority: what makes the log "
@@ -313,8 +304,8 @@ command_fail_status(struct command *command, enum status st, const char *not_fou
 void
 command_fail_code(struct command *command, unsigned code)
 {
-    if (code == FAILURE_LEVEL || code == FAILURE_NO_ROOM)
-        command_fail_status(command, code == FAILURE_LEVEL ? ST_VERSION : ST_FULL, "");
+    if (code == FAILURE_NO_ROOM)
+        command_fail_status(command, ST_FULL, "");
     else
         command_refuse(command, code, "%s", failure_text(code));
 }

@@ -67,7 +67,8 @@ run_status(struct command *command)
     json_put_bool(&w, "ready", is_ready);
     json_put_string(&w, "gate", s.log.is_gated ? "closed" : "open");
     json_put_bool(&w, "rejoining", s.log.is_rejoining);
-    json_put_u64(&w, "level", broker_level(replica_broker(n->replica)));
+    json_put_u64(&w, "format_version",
+                 broker_format_version(replica_broker(n->replica)));
     put_disk(&w, n, &s.log);
     json_put_string(&w, "version", version_text());
     json_put_u64(&w, "started_ms", n->started_ms);

@@ -88,7 +88,6 @@ create_queue(struct broker *b, const struct queue_spec *spec)
            : st == ST_EXISTS  ? FAILURE_NAME_TAKEN
            : st == ST_INVALID ? FAILURE_NAME
            : st == ST_RANGE   ? FAILURE_QUEUES
-           : st == ST_VERSION ? FAILURE_LEVEL
            : st == ST_FULL    ? FAILURE_NO_ROOM
                               : FAILURE_INTERNAL;
 }
@@ -103,8 +102,7 @@ create(struct creation *c)
     spec->name = slice_from_text(c->args.word);
     spec->tier = c->args.tier;
     memcpy(spec->logins, c->logins, sizeof spec->logins);
-    node_raise_first_level(n);
-    node_queue_settings(n, spec->tier, broker_level(b), spec->settings);
+    node_queue_settings(n, spec->tier, spec->settings);
     if (c->kind == KIND_SUBSCRIPTION)
         subscription_defaults(spec->settings);
     for (uint32_t i = 0; i < c->settings.count; i++)

@@ -3,7 +3,6 @@
 #include "broker/dead_letters.h"
 #include "control/caller.h"
 #include "control/commands_bulk.h"
-#include "queue/level.h"
 #include "queue/sweep.h"
 
 /* Every redrive of a subscription is a run, so that its pause and its limits hold. */
@@ -84,7 +83,6 @@ run_dlq_redrive(struct command *command)
     if (q == NULL || !caller_needs(command, ACCESS_MANAGE, q->name))
         return;
     bool needs_run = args.rate != 0 || args.has_no_wait;
-    bool has_runs = replica_state(command->node->replica)->level >= HF_LEVEL_RUNS;
     bool has_text = command_filter_text(args.filter) != NULL;
     if (needs_run && !args.is_all)
         command_fail(command, EXIT_USAGE, "--rate and --no-wait go with --all");
@@ -106,8 +104,7 @@ run_dlq_redrive(struct command *command)
                      RUN_STEP_MESSAGES);
     else if (args.word != NULL)
         redrive_one(command, &args, q);
-    else if (((args.is_all && !has_text) || q->subscription != NULL) && !args.is_dry &&
-             (has_runs || needs_run))
+    else if (((args.is_all && !has_text) || q->subscription != NULL) && !args.is_dry)
         command_bulk_run(command, &args, RUN_REDRIVE);
     else
         command_bulk(command, &args, true, SWEEP_DEAD);

@@ -106,7 +106,6 @@ run_key_create(struct command *command)
                      args.word);
         return;
     }
-    node_raise_first_level(command->node);
     set_key(command, &key, "");
 }
 

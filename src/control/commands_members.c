@@ -274,79 +274,78 @@ command_answer_removed(struct command *command)
                      (unsigned long long)self);
 }
 
-/* --- level --- */
+/* --- format version --- */
 
 static void
-show_level(struct command *command, uint32_t level)
+show_format_version(struct command *command, uint32_t version)
 {
     struct node *n = command->node;
+    uint32_t common = node_common_format_version(n);
     struct rlog_members members;
     struct json_writer w;
     node_members(n, &members);
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
-    json_put_u64(&w, "level", level);
-    json_put_u64(&w, "possible", node_least_level(n));
+    json_put_u64(&w, "format_version", version);
+    json_put_u64(&w, "max_format_version", common);
     json_array_begin(&w, "members");
-    bytes_printf(&command->text, "level %u; all members read up to %u", (unsigned)level,
-                 (unsigned)node_least_level(n));
+    bytes_printf(&command->text, "format version %u; all members support up to %u",
+                 (unsigned)version, (unsigned)common);
     for (uint32_t i = 0; i < members.count; i++) {
-        uint32_t reads = node_level_of(n, members.members[i].id);
+        uint32_t max = node_max_format_version(n, members.members[i].id);
         json_object_begin(&w, NULL);
         json_put_u64(&w, "id", members.members[i].id);
-        json_put_u64(&w, "reads", reads);
+        json_put_u64(&w, "max_format_version", max);
         json_object_end(&w);
-        if (reads == 0)
-            bytes_printf(&command->text, "; node %llu was not heard",
+        if (max == 0)
+            bytes_printf(&command->text, "; node %llu has not connected",
                          (unsigned long long)members.members[i].id);
     }
     json_array_end(&w);
     json_object_end(&w);
 }
 
-/* Going back to an older version is not possible after it. */
+/* Shows or raises the format version. After raising it, no node can be downgraded. */
 static void
-run_level(struct command *command)
+run_format_version(struct command *command)
 {
     struct node *n = command->node;
     struct broker *b = replica_broker(n->replica);
-    uint64_t level = 0;
+    uint64_t version = broker_format_version(b);
     uint64_t batch = 0;
-    if (command->argc == 2) {
-        show_level(command, broker_level(b));
+    if (command->argc > 2 && !command_read_number(command->argv[2], &version)) {
+        command_fail(command, EXIT_USAGE, "usage: cluster format-version [N]");
+        return;
+    }
+    if (version == broker_format_version(b)) {
+        show_format_version(command, broker_format_version(b));
         command_done(command);
         return;
     }
-    if (!command_read_number(command->argv[2], &level)) {
-        command_fail(command, EXIT_USAGE, "usage: cluster level [N]");
-        return;
-    }
-    if (level > node_least_level(n)) {
+    if (version < broker_format_version(b)) {
         command_fail(command, EXIT_REFUSED,
-                     "not every member reads level %llu: all must be up, and run a "
-                     "version that does (cluster level shows which)",
-                     (unsigned long long)level);
+                     "cannot set the format version to %llu: it is %u and can never be "
+                     "lowered",
+                     (unsigned long long)version, (unsigned)broker_format_version(b));
         return;
     }
-    if (level < broker_level(b)) {
+    if (version > node_common_format_version(n)) {
         command_fail(command, EXIT_REFUSED,
-                     "the level is %u, and never goes down: what was written at it is "
-                     "not read by older versions",
-                     (unsigned)broker_level(b));
+                     "cannot raise the format version to %llu: every member must be "
+                     "running a release that supports it; 'cluster format-version "
+                     "--json' shows what each member supports",
+                     (unsigned long long)version);
         return;
     }
-    enum status st = broker_raise_level(b, (uint32_t)level, &batch);
-    if (st != ST_OK && st != ST_EXISTS) {
+    enum status st = broker_raise_format_version(b, (uint32_t)version, &batch);
+    if (st != ST_OK) {
         command_fail(command, st == ST_NOTLEADER ? EXIT_NO_LEADER : EXIT_FAILED,
-                     "the level was not raised: %s", status_name(st));
+                     "cannot raise the format version: %s", status_name(st));
         return;
     }
-    show_level(command, broker_level(b));
-    if (st == ST_EXISTS) {
-        command_done(command);
-        return;
-    }
-    log_event(LOG_INFO, "cluster.level", "level=%u cause=operator", (unsigned)level);
+    show_format_version(command, broker_format_version(b));
+    log_event(LOG_INFO, "cluster.format_version", "format_version=%u",
+              (unsigned)version);
     command_wait_batch(command, batch);
 }
 
@@ -405,7 +404,8 @@ const struct command_info COMMANDS_MEMBERS[] = {
     {"cluster", "add", COMMAND_ABOUT_LEADER, 1, 4, run_add,
      "cluster add ID [HOST:PORT] [--stand-by]"},
     {"cluster", "remove", COMMAND_ABOUT_LEADER, 1, 2, run_remove, "cluster remove ID"},
-    {"cluster", "level", COMMAND_AT_LEADER, 0, 1, run_level, "cluster level [N]"},
+    {"cluster", "format-version", COMMAND_AT_LEADER, 0, 1, run_format_version,
+     "cluster format-version [N]"},
     {"cluster", "invite", COMMAND_HERE, 2, 2, run_invite,
      "cluster invite ID HOST:PORT"},
     {.noun = NULL},

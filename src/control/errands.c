@@ -33,15 +33,6 @@ static void
 forward(struct errands *e, struct command *command, uint64_t leader)
 {
     struct bytes body = {.is_secret = true};
-    struct cluster_peer_info info;
-    if (command->login != NULL &&
-        cluster_peer(e->node->cluster, leader, &info) == ST_OK && info.is_connected &&
-        (info.features & CLUSTER_FEATURE_KEYS) == 0) {
-        command_fail(command, EXIT_NO_LEADER,
-                     "the leader, node %llu, runs a version without the admin port",
-                     (unsigned long long)leader);
-        return;
-    }
     command->id = ++e->next_id;
     command->peer = leader;
     bytes_put_u64(&body, command->id);

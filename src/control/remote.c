@@ -91,7 +91,7 @@ add_noun_and_verb(struct command *command, const struct json_member *cmd)
 }
 
 /* The fields that are words of a command, in the order in which these stand. */
-static const char *const WORDS[] = {"name", "id",      "role",   "level",
+static const char *const WORDS[] = {"name", "id",      "role",   "format_version",
                                     "file", "request", "address"};
 
 static bool

@@ -74,8 +74,8 @@ static const struct ctl_command COMMANDS[] = {
      .help = "make the data directory of a new node", .run_cb = ctl_cluster_join},
     {.noun = "cluster", .verb = "recover", .arguments = "", .ways = ON_MACHINE, .options = OPT(CONFIG) | OPT(YES),
      .help = "go on alone, after a majority is lost", .run_cb = ctl_cluster_recover},
-    {.noun = "cluster", .verb = "level", .arguments = "[N]", .max_args = 1, .ways = ON_SOCKET, .right = RIGHT_NODE,
-     .help = "show or raise the level of what is written"},
+    {.noun = "cluster", .verb = "format-version", .arguments = "[N]", .max_args = 1, .ways = ON_SOCKET, .right = RIGHT_NODE,
+     .help = "show or raise the cluster's format version"},
 
     {.noun = "queue", .verb = "create", .arguments = "NAME [SETTING=VALUE...]", .min_args = 1, .max_args = -1, .ways = ON_SOCKET,
      .right = RIGHT_NODE, .options = OPT(TIER), .help = "make a queue and print its logins, once"},

@@ -4,7 +4,6 @@
 
 #include "base/mem.h"
 #include "gateway/inside.h"
-#include "queue/level.h"
 
 #include <stdio.h>
 
@@ -188,8 +187,8 @@ watch_service(struct gateway *g, struct gateway_view view, uint64_t now_ms)
     if (view.is_leading || (is_answered && has_keys)) {
         g->served_ms = now_ms;
         g->has_given_up = false;
-    } else if (!g->has_given_up && (is_behind || g->state->level < HF_LEVEL_STAY ||
-                                    now_ms >= g->served_ms + LIMIT_STAY_MS)) {
+    } else if (!g->has_given_up &&
+               (is_behind || now_ms >= g->served_ms + LIMIT_STAY_MS)) {
         g->has_given_up = true;
         cut_all(g, is_behind ? "this node lacks a change of queues or keys"
                              : "no leader answers");
@@ -200,10 +199,6 @@ void
 gateway_turn(struct gateway *g, struct gateway_view view, uint64_t now_ms)
 {
     g->now_ms = now_ms;
-    if (g->has_old_requests && view.is_leading && g->state->level >= HF_LEVEL_STAY) {
-        g->has_old_requests = false;
-        g->blind_index = g->state->applied + 1; /* their last batch may be open */
-    }
     take_items(g, now_ms);
     follow_reign(g);
     watch_service(g, view, now_ms);
@@ -219,11 +214,11 @@ gateway_add_usage(struct gateway *g, uint32_t queue, uint64_t sent, uint64_t rec
     bytes_put_varint(&g->usage, received);
 }
 
+/* The leader is 0 until this node has applied the first epoch of a new cluster. */
 static bool
 wants_welcome(const struct gateway *g)
 {
-    return g->serial == 0 && g->leader != g->options.node &&
-           g->state->level >= HF_LEVEL_STAY;
+    return g->serial == 0 && g->leader != 0 && g->leader != g->options.node;
 }
 
 static uint64_t

@@ -20,8 +20,7 @@
  *     its leader made.
  *  W3 Nothing of a reign is taken once the gateway has followed a later EPOCH.
  *  W4 A client that cannot be served so is closed, as it is when the node has had no leader
- *     for LIMIT_STAY_MS, or has lacked a change of queues or keys for longer, and at every
- *     change of leaders below HF_LEVEL_STAY.
+ *     for LIMIT_STAY_MS, or has lacked a change of queues or keys for longer.
  *
  * What waits here is what the network threads count as unanswered: they stop reading at their
  * budget. What ended connections have left is counted here: LIMIT_LEFT_BYTES. Pure; core

@@ -4,7 +4,6 @@
 
 #include "base/mem.h"
 #include "parcel/call.h"
-#include "queue/level.h"
 
 #include <string.h>
 
@@ -175,7 +174,6 @@ gateway_handle(struct gateway *g, struct parcel *parcel)
     }
     if (parcel->kind == PARCEL_LOGIN && guest->phase == GUEST_CALLING)
         guest->phase = GUEST_ASKING;
-    g->has_old_requests |= g->state->level < HF_LEVEL_STAY;
     if (parcel->kind == PARCEL_CALL)
         CONTAINER_OF(parcel, struct call, parcel)->asked_ms = g->now_ms;
     parcel->number = ++g->last_number;

@@ -5,7 +5,6 @@
 #include "base/mem.h"
 #include "broker/gateways.h"
 #include "gateway/spoke.h"
-#include "queue/level.h"
 
 #include <stdio.h>
 
@@ -88,9 +87,7 @@ hub_begin(struct hub *h, uint64_t reign, const struct rlog_status *log, uint64_t
     h->config_version = broker_config_version(b);
     h->committed = h->awaited = log->applied_index;
     h->spoken = (struct saying){log->applied_index, broker_committed_batch(b)};
-    h->is_gathering = h->is_awaiting = broker_level(b) >= HF_LEVEL_STAY;
-    if (!h->is_awaiting)
-        return;
+    h->is_gathering = h->is_awaiting = true;
     broker_await_gateways(b, true);
     for (uint32_t i = 0; i < log->peer_count; i++)
         expect(h, &log->peers[i], now_ms);
@@ -139,7 +136,7 @@ hub_peer_up(struct hub *h, uint64_t peer)
     s->is_up = true;
     s->lost_ms = 0;
     s->channel.is_due = true; /* it shows what was lost */
-    if (h->own_origin != 0 && broker_level(h->options.broker) >= HF_LEVEL_STAY)
+    if (h->own_origin != 0)
         send_bare(h, peer, (struct gateway_head){.type = GATEWAY_CLAIM});
 }
 
@@ -231,8 +228,7 @@ hub_receive(struct hub *h,
 {
     struct spoke *s =
         h->own_origin != 0 && head->reign == h->reign ? get_spoke(h, peer) : NULL;
-    if (s == NULL || head->serial > h->last_serial ||
-        broker_level(h->options.broker) < HF_LEVEL_STAY)
+    if (s == NULL || head->serial > h->last_serial)
         return ST_OK;
     if (head->type == GATEWAY_USAGE)
         return take_usage(h, head->payload);

@@ -67,8 +67,7 @@ struct gateway {
     /* recover.c */
     struct list receipts;
     uint64_t spoken;
-    uint64_t blind_index;  /* receipts up to here may have been missed */
-    bool has_old_requests; /* some were asked below HF_LEVEL_STAY, and get none */
+    uint64_t blind_index; /* receipts up to here may have been missed */
 };
 
 static inline struct guest *

@@ -6,7 +6,6 @@
 
 #include "base/mem.h"
 #include "parcel/call.h"
-#include "queue/level.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -161,15 +160,13 @@ waits_for_command(struct guest *guest)
 static void
 cut_unknown(struct gateway *g)
 {
-    bool is_blind = g->has_old_requests || g->blind_index > g->spoken;
+    bool is_blind = g->blind_index > g->spoken;
     LIST_FOREACH_SAFE (node, &g->guests) {
         struct guest *guest = guest_of(node);
         bool may_miss = !list_is_empty(&guest->asked) || guest->standing.is_taking;
-        if (g->state->level < HF_LEVEL_STAY || (is_blind && may_miss) ||
-            waits_for_command(guest))
+        if ((is_blind && may_miss) || waits_for_command(guest))
             guest_cut(g, guest);
     }
-    g->has_old_requests = false;
     g->blind_index = 0;
 }
 

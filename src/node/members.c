@@ -4,7 +4,7 @@
 
 #include "auth/known_logins.h"
 #include "cluster/frame.h"
-#include "queue/level.h"
+#include "queue/format_version.h"
 #include "raft/members.h"
 #include "raft/rlog.h"
 
@@ -31,9 +31,8 @@ node_is_joining(const struct node *n)
 uint64_t
 node_features(const struct node *n)
 {
-    return CLUSTER_FEATURE_LOGINS | CLUSTER_FEATURE_AGREEMENT |
-           CLUSTER_FEATURE_ARCHIVE | CLUSTER_FEATURE_KEYS | CLUSTER_FEATURE_MERGE |
-           CLUSTER_FEATURE_LEVEL(HF_LEVEL_NOW) | CLUSTER_FEATURE_ORIGIN(n->origin) |
+    return CLUSTER_FEATURE_FORMAT_VERSION(FORMAT_VERSION_CURRENT) |
+           CLUSTER_FEATURE_ORIGIN(n->origin) |
            (node_is_joining(n) ? CLUSTER_FEATURE_BLANK : 0) |
            (rlog_is_new(replica_rlog(n->replica)) ? CLUSTER_FEATURE_NEW : 0);
 }
@@ -109,45 +108,29 @@ watch_removal(struct node *n)
 }
 
 uint32_t
-node_level_of(const struct node *n, uint64_t id)
+node_max_format_version(const struct node *n, uint64_t id)
 {
     struct cluster_peer_info info;
     if (id == n->config->node_id)
-        return HF_LEVEL_NOW;
+        return FORMAT_VERSION_CURRENT;
     if (cluster_peer(n->cluster, id, &info) != ST_OK || info.version == 0)
         return 0;
-    return cluster_feature_level(info.features);
+    return cluster_feature_format_version(info.features);
 }
 
 uint32_t
-node_least_level(const struct node *n)
+node_common_format_version(const struct node *n)
 {
     struct rlog_members members;
-    uint32_t least = HF_LEVEL_NOW;
+    uint32_t common = FORMAT_VERSION_CURRENT;
     node_members(n, &members);
     for (uint32_t i = 0; i < members.count; i++) {
-        uint32_t level = node_level_of(n, members.members[i].id);
-        if (level < HF_LEVEL_FIRST)
-            level = HF_LEVEL_FIRST;
-        least = level < least ? level : least;
+        uint32_t version = node_max_format_version(n, members.members[i].id);
+        if (version < FORMAT_VERSION_FIRST)
+            version = FORMAT_VERSION_FIRST;
+        common = version < common ? version : common;
     }
-    return least;
-}
-
-void
-node_raise_first_level(struct node *n)
-{
-    struct replica_status s;
-    struct broker *b = replica_broker(n->replica);
-    uint64_t batch = 0;
-    replica_get_status(n->replica, &s);
-    uint32_t least = node_least_level(n);
-    if (!s.is_serving || replica_is_handing_over(n->replica) ||
-        !broker_is_new_cluster(b) || broker_level(b) >= least)
-        return;
-    if (broker_raise_level(b, least, &batch) == ST_OK)
-        log_event(LOG_INFO, "cluster.level", "level=%u cause=%s", (unsigned)least,
-                  log_quote("new cluster"));
+    return common;
 }
 
 void
@@ -159,7 +142,6 @@ node_watch_members(struct node *n, uint64_t now_ms)
     n->members_at_ms = now_ms + LOOK_EVERY_MS;
     cluster_set_features(n->cluster, node_features(n)); /* no longer new */
     watch_removal(n);
-    node_raise_first_level(n);
 }
 
 const char *
@@ -196,20 +178,11 @@ node_met_peer(struct node *n, uint64_t peer)
     }
 }
 
-bool
-node_peer_takes(const struct node *n, uint64_t peer, uint64_t feature)
-{
-    struct cluster_peer_info info;
-    return cluster_peer(n->cluster, peer, &info) == ST_OK &&
-           (info.features & feature) != 0;
-}
-
 static void
 tell_logins(struct node *n, uint64_t peer, const struct bytes *body)
 {
-    if (node_peer_takes(n, peer, CLUSTER_FEATURE_LOGINS))
-        cluster_send_user(n->cluster, peer, KNOWN_LOGINS_FRAME,
-                          slice_of(body->data, body->size));
+    cluster_send_user(n->cluster, peer, KNOWN_LOGINS_FRAME,
+                      slice_of(body->data, body->size));
 }
 
 void

@@ -2,7 +2,6 @@
 #include "node/node.h"
 
 #include "node/parts.h"
-#include "queue/level.h"
 
 #include <time.h>
 #include <unistd.h>
@@ -22,13 +21,10 @@ node_wall_ms(void)
 }
 
 void
-node_queue_settings(const struct node *n,
-                    enum queue_tier tier,
-                    uint32_t level,
-                    uint64_t *ret_settings)
+node_queue_settings(const struct node *n, enum queue_tier tier, uint64_t *ret_settings)
 {
     settings_defaults(tier, n->memory.limit_bytes, ret_settings);
-    for (unsigned i = 0; i < settings_count(level); i++)
+    for (unsigned i = 0; i < SETTING_COUNT; i++)
         if (n->config->has_setting[i])
             ret_settings[i] = n->config->settings[i];
     ret_settings[SETTING_LOG_LEVEL] = n->config->log_level;

@@ -65,9 +65,8 @@ struct node {
     bool accepts_clients;   /* false while new connections wait for a leader */
     uint64_t members_stamp; /* of those that cluster knows */
     uint64_t members_committed;
-    uint64_t
-        members_at_ms; /* when the others' refusals and levels are looked at next */
-    bool is_removed;   /* the others turn it away */
+    uint64_t members_at_ms; /* when the others' refusals are looked at next */
+    bool is_removed;        /* the others turn it away */
     uint64_t directory_version;
     struct directory_row *directory; /* the queues that net knows */
     size_t directory_count;

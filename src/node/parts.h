@@ -9,11 +9,9 @@ void node_read_origin(struct node *n);
 /* disk.c: once a turn; the least log size that asks for a snapshot. */
 void node_watch_disk(struct node *n);
 uint64_t node_snapshot_bytes(const struct node *n);
-/* What a queue that is made at a level has, unless it is told otherwise. */
-void node_queue_settings(const struct node *n,
-                         enum queue_tier tier,
-                         uint32_t level,
-                         uint64_t *ret_settings);
+/* Returns the default settings of a queue that this node creates. */
+void
+node_queue_settings(const struct node *n, enum queue_tier tier, uint64_t *ret_settings);
 /* How many threads serve clients. */
 uint32_t node_network_threads(const struct node *n);
 /* memory_watch.c: at the start, before there are threads; once a turn. */

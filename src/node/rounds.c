@@ -163,8 +163,7 @@ take_peer(struct rounds *r,
     f->role = f->is_voter ? "follower" : "learner";
     f->lag_entries = rlog_peer_lag(log, p);
     f->lag_ms = lag_ms(r, p->match_index, now_ms);
-    f->health[HEALTH_DISK_FULL] =
-        p->is_full; /* older versions tell these two as well */
+    f->health[HEALTH_DISK_FULL] = p->is_full;
     f->health[HEALTH_DISK_SLOW] = p->is_slow;
 }
 

@@ -18,7 +18,6 @@ enum failure_kind {
     FAILURE_KIND_CONFLICT, /* ask for something else: not with this message, not now */
     FAILURE_KIND_FULL,     /* send it again when others have taken messages */
     FAILURE_KIND_SERVER,   /* send it again later: nothing is wrong with it */
-    FAILURE_KIND_OPERATOR, /* ask the operator: the cluster cannot do this yet */
     FAILURE_KIND_DONE,     /* nothing: it was done, and less safely than it should be */
 };
 
@@ -108,9 +107,6 @@ enum failure_kind {
     X(FAILURE_PLACE, 417, REQUEST, "Invalid place. Must be waiting, all or dlq.")      \
     X(FAILURE_FILTER, 418, REQUEST,                                                    \
       "Invalid filter (reason, publisherkey, older or dryrun).")                       \
-    X(FAILURE_LEVEL, 419, OPERATOR,                                                    \
-      "Not possible yet: the cluster is at a level that does not have it. Ask its "    \
-      "operator to raise the level.")                                                  \
     X(FAILURE_DAMAGED, 420, CONFLICT,                                                  \
       "Cannot redrive: the body of the message is damaged.")                           \
     /* The queue's own trouble */                                                      \

@@ -8,7 +8,7 @@
  * ITEM_CLIENT has a client's number, and the items after it are that client's. The fields
  * of a request, of a call and of their answers begin with the 4 bytes of parcel.number.
  * An answer is not the whole parcel: the node that asked has kept that, and the answer is
- * read into it. Both ends know the same fields by the cluster's level. Pure. */
+ * read into it. Both ends know the same fields by the format version. Pure. */
 #ifndef HF_PARCEL_ITEM_H
 #define HF_PARCEL_ITEM_H
 

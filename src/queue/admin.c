@@ -14,7 +14,6 @@
 #include "base/mem.h"
 #include "queue/history.h"
 #include "queue/journal_notes.h"
-#include "queue/level.h"
 #include "queue/place.h"
 
 #include <assert.h>
@@ -94,7 +93,7 @@ queue_set_settings(struct state *s,
         }
         place_setting(q, id, set->items[i].value);
     }
-    if (set->count > 0 && s->level >= HF_LEVEL_PULL)
+    if (set->count > 0)
         q->changed_ms = now_ms;
     q->changed = ++s->directory_version;
 }
@@ -139,45 +138,25 @@ queue_trim(struct state *s, struct queue *q, bool is_usage, uint64_t before_day)
     }
 }
 
-static bool
-holds_durable(const struct session *x)
-{
-    LIST_FOREACH (node, &x->held) {
-        if (CONTAINER_OF(node, struct message, in_held)->fields.durability > 0)
-            return true;
-    }
-    return false;
-}
-
 void
-state_raise_level(struct state *s, uint32_t level)
+state_raise_format_version(struct state *s, uint32_t version)
 {
-    if (level <= s->level)
+    if (version <= s->format_version)
         return;
-    struct note *note = journal_note(s, NOTE_LEVEL);
+    struct note *note = journal_note(s, NOTE_FORMAT_VERSION);
     if (note != NULL)
-        note->level.old = s->level;
-    s->level = level;
+        note->format_version.old = s->format_version;
+    s->format_version = version;
 }
 
+/* Saves the session, because its connection may survive the failover. The new leader
+ * ends the session if the connection does not reattach. */
 static void
 epoch_session(struct state *s, struct session *x, uint64_t now_ms)
 {
-    struct queue *q = x->queue;
-    bool has_room = q->counts.saved_sessions < q->settings[SETTING_MAX_TASKS];
-    struct returning how = {
-        /* nothing durable gets an order */
-        .now_ms = now_ms,
-        .order = q->next_order,
-    };
     if (x->has_prev && x->is_prev_forgotten)
         session_link_prev(x);
-    /* From HF_LEVEL_STAY on its connection may live on; the leader ends it if not. */
-    if (s->level >= HF_LEVEL_STAY || x->is_saved || holds_durable(x) ||
-        (x->has_received && has_room))
-        session_save(s, x, now_ms);
-    else
-        session_end(s, x, &how);
+    session_save(s, x, now_ms);
 }
 
 void

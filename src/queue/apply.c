@@ -10,8 +10,8 @@
 #include "queue/admin.h"
 #include "queue/dedup.h"
 #include "queue/events.h"
+#include "queue/format_version.h"
 #include "queue/journal.h"
-#include "queue/level.h"
 #include "queue/run.h"
 #include "queue/shared.h"
 #include "queue/subscription.h"
@@ -301,7 +301,7 @@ apply_in_queue(struct state *s,
         break;
     case RECORD_NOOP:
     case RECORD_EPOCH:
-    case RECORD_LEVEL:
+    case RECORD_FORMAT_VERSION:
     case RECORD_EVENT:
     case RECORD_RECEIPTS:
     case RECORD_ACCESS_SET:
@@ -356,8 +356,8 @@ state_apply_record(struct state *s, const struct record *record, uint64_t stamp_
         state_epoch(s, record->leader, stamp_ms);
         return;
     }
-    if (record->type == RECORD_LEVEL) {
-        state_raise_level(s, record->level);
+    if (record->type == RECORD_FORMAT_VERSION) {
+        state_raise_format_version(s, record->format_version);
         return;
     }
     if (record->type == RECORD_EVENT) {
@@ -396,7 +396,7 @@ advance(struct state *s, uint64_t index, uint64_t stamp_ms)
 bool
 state_is_readable(const struct state *s)
 {
-    return s->level <= HF_LEVEL_NOW;
+    return s->format_version <= FORMAT_VERSION_CURRENT;
 }
 
 void

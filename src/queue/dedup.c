@@ -5,7 +5,6 @@
 #include "queue/digest.h"
 #include "queue/image.h"
 #include "queue/journal_notes.h"
-#include "queue/level.h"
 
 #include <assert.h>
 #include <string.h>
@@ -216,8 +215,7 @@ image_dedup_get(struct state *s, struct reader *r, uint64_t *digest)
     read_copy(r, id.b, UUID_SIZE);
     uint64_t received_ms = read_u64(r);
     struct slice bytes = read_slice(r, reader_left(r));
-    if (r->bad || q == NULL || s->level < HF_LEVEL_PULL ||
-        received_ms >= RECORD_TIME_LIMIT || bytes.size == 0 ||
+    if (r->bad || q == NULL || received_ms >= RECORD_TIME_LIMIT || bytes.size == 0 ||
         bytes.size > DEDUP_BYTES || q->dedups.count >= DEDUPS_MOST ||
         dedup_lookup(q, bytes) != NULL ||
         tree_find(&q->dedup_order, &id, compare_id) != NULL)

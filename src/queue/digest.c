@@ -11,7 +11,6 @@
 #include "queue/dedup.h"
 #include "queue/events.h"
 #include "queue/history.h"
-#include "queue/level.h"
 #include "queue/run.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
@@ -55,14 +54,13 @@ mix_login(uint64_t h, const struct login_secret *login)
 }
 
 static uint64_t
-mix_queue(uint64_t h, const struct queue *q, uint32_t level)
+mix_queue(uint64_t h, const struct queue *q)
 {
     h = digest_mix(h, (uint64_t)q->number << 8 | (uint64_t)q->tier);
     h = digest_mix_bytes(h, slice_from_text(q->name));
     h = digest_mix(h, q->created_ms);
-    if (level >= HF_LEVEL_PULL)
-        h = digest_mix(h, q->changed_ms);
-    for (unsigned i = 0; i < settings_count(level); i++)
+    h = digest_mix(h, q->changed_ms);
+    for (unsigned i = 0; i < SETTING_COUNT; i++)
         h = digest_mix(h, q->settings[i]);
     for (int i = 0; i < ROLE_COUNT; i++) {
         h = mix_login(h, &q->logins[i]);
@@ -101,12 +99,11 @@ digest_frame(const struct state *s)
     h = digest_mix(h, s->epoch_leader);
     h = digest_mix(h, s->epoch_floor_ms);
     h = digest_mix(h, (uint64_t)s->next_queue << 32 | s->queue_count);
-    if (s->level > HF_LEVEL_FIRST)
-        h = digest_mix(h, s->level);
+    h = digest_mix(h, s->format_version);
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n))
         h = mix_access(h, &CONTAINER_OF(n, struct kept_access, in_access)->fields);
     LIST_FOREACH (node, &s->queues)
-        h = mix_queue(h, CONTAINER_OF(node, struct queue, in_state), s->level);
+        h = mix_queue(h, CONTAINER_OF(node, struct queue, in_state));
     return digest_events(h, s);
 }
 

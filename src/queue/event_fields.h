@@ -56,7 +56,7 @@ enum events_list {
 /* X(constant, name, lists). Records have the place in this table: add at its end. */
 /* clang-format off */
 #define EVENT_ACTIONS(X) \
-    X(EVENT_LEVEL, "cluster.level", EVENTS_AUDIT) \
+    X(EVENT_FORMAT_VERSION, "cluster.format_version", EVENTS_AUDIT) \
     X(EVENT_KEY_CREATE, "key.create", EVENTS_AUDIT) \
     X(EVENT_KEY_ROTATE, "key.rotate", EVENTS_AUDIT) \
     X(EVENT_KEY_DELETE, "key.delete", EVENTS_AUDIT) \

@@ -5,14 +5,13 @@
 #include "base/mem.h"
 #include "queue/digest.h"
 #include "queue/journal_notes.h"
-#include "queue/level.h"
 #include "queue/subscription.h"
 
 #include <assert.h>
 #include <string.h>
 
 /* Every node must drop the same events: other values, here and in the header, need a new
- * level. */
+ * format version. */
 #define OVERHEAD_BYTES 192 /* what an event counts beside its bytes */
 #define AGED_AT_ONCE   64
 
@@ -341,7 +340,6 @@ uint32_t
 events_add(struct state *s, const struct record_event *fields)
 {
     struct bytes frame = {0};
-    assert(s->level >= HF_LEVEL_TOPICS);
     bytes_put_u64(&frame, next_number(s));
     bytes_put_u64(&frame, next_ordinal(find_series(s->events, fields)));
     events_encode(&frame, fields);
@@ -360,8 +358,7 @@ events_add(struct state *s, const struct record_event *fields)
 void
 events_count_death(struct state *s, struct queue *q)
 {
-    if (s->level >= HF_LEVEL_TOPICS)
-        touch_noticed(s, q)->dead_since++;
+    touch_noticed(s, q)->dead_since++;
 }
 
 void
@@ -417,8 +414,8 @@ enum status
 image_event_get(struct state *s, struct reader *r)
 {
     struct kept_event *e = kept_new(read_slice(r, reader_left(r)));
-    if (e == NULL || s->level < HF_LEVEL_TOPICS || e->number < next_number(s) ||
-        e->number >= RECORD_NUMBER_LIMIT || !has_room(s->events, e)) {
+    if (e == NULL || e->number < next_number(s) || e->number >= RECORD_NUMBER_LIMIT ||
+        !has_room(s->events, e)) {
         mem_free(e);
         return ST_CORRUPT;
     }
@@ -445,9 +442,9 @@ image_noticed_put(struct bytes *out, const struct noticed *noticed)
 }
 
 enum status
-image_noticed_get(struct state *s, struct queue *q, struct reader *r)
+image_noticed_get(struct queue *q, struct reader *r)
 {
-    if (q == NULL || s->level < HF_LEVEL_TOPICS || !is_zero(&q->noticed))
+    if (q == NULL || !is_zero(&q->noticed))
         return ST_CORRUPT;
     q->noticed.dead_ms = read_u64(r);
     q->noticed.dead_since = read_u64(r);
@@ -460,8 +457,6 @@ image_noticed_get(struct state *s, struct queue *q, struct reader *r)
 uint64_t
 digest_events(uint64_t h, const struct state *s)
 {
-    if (s->level < HF_LEVEL_TOPICS)
-        return h;
     LIST_FOREACH (node, &s->queues) {
         const struct noticed *noticed =
             &CONTAINER_OF(node, struct queue, in_state)->noticed;

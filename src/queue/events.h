@@ -59,8 +59,7 @@ enum status image_event_get(struct state *s, struct reader *r) MUST_USE;
 /* False: it is all zero, and needs no frame. */
 bool image_noticed_put(struct bytes *out, const struct noticed *noticed);
 /* Of the queue that was read last, which may be NULL. */
-enum status
-image_noticed_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
+enum status image_noticed_get(struct queue *q, struct reader *r) MUST_USE;
 uint64_t digest_events(uint64_t h, const struct state *s);
 
 #endif

@@ -9,6 +9,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/envelope.h \
 	src/queue/event_fields.h \
 	src/queue/events.c src/queue/events.h \
+	src/queue/format_version.c src/queue/format_version.h \
 	src/queue/history.c src/queue/history.h \
 	src/queue/image.c src/queue/image.h src/queue/image_format.h \
 	src/queue/image_loader.c \
@@ -16,7 +17,6 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/journal.c src/queue/journal.h src/queue/journal_notes.h \
 	src/queue/keys.c src/queue/keys.h \
 	src/queue/leased.c src/queue/leased.h \
-	src/queue/level.c src/queue/level.h \
 	src/queue/login.h \
 	src/queue/lookup.c \
 	src/queue/message.c \

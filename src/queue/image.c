@@ -20,7 +20,6 @@
 #include "queue/events.h"
 #include "queue/history.h"
 #include "queue/image_format.h"
-#include "queue/level.h"
 #include "queue/place.h"
 #include "queue/run.h"
 #include "queue/shared.h"
@@ -204,18 +203,15 @@ write_queue(struct image *image, const struct queue *q)
 {
     struct bytes *b = &image->scratch;
     size_t name_size = strlen(q->name);
-    uint64_t named = settings_named(image->state->level);
     bytes_put_u32(b, q->number);
     bytes_put_u8(b, (uint8_t)q->tier);
     bytes_put_u8(b, (uint8_t)name_size);
-    bytes_put_u16(b, settings_form(named));
     bytes_put(b, q->name, name_size);
     bytes_put_u64(b, q->created_ms);
     bytes_put_u64(b, q->next_order);
     bytes_put_u64(b, q->next_session);
-    if (image->state->level >= HF_LEVEL_PULL)
-        bytes_put_u64(b, q->changed_ms);
-    settings_put(b, named, q->settings);
+    bytes_put_u64(b, q->changed_ms);
+    settings_put(b, q->settings);
     for (int i = 0; i < ROLE_COUNT; i++)
         login_secret_encode(b, &q->logins[i]);
     write_frame(image, IMAGE_QUEUE, slice_of(NULL, 0));
@@ -244,8 +240,7 @@ write_header(struct image *image, const struct state *s)
 {
     struct bytes *b = &image->scratch;
     bytes_put(b, IMAGE_MAGIC, IMAGE_MAGIC_BYTES);
-    bool is_first = s->level == HF_LEVEL_FIRST;
-    bytes_put_u16(b, is_first ? IMAGE_VERSION_FIRST : IMAGE_VERSION);
+    bytes_put_u16(b, (uint16_t)s->format_version);
     bytes_put_u16(b, s->behind_secs);
     bytes_put_u32(b, s->next_queue);
     bytes_put_u64(b, s->applied);
@@ -255,10 +250,6 @@ write_header(struct image *image, const struct state *s)
     assert(b->size == IMAGE_HEADER_BYTES);
     write_bytes(image, b->data, b->size);
     bytes_clear(b);
-    if (is_first)
-        return;
-    bytes_put_u32(b, s->level);
-    write_frame(image, IMAGE_LEVEL, slice_of(NULL, 0));
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n)) {
         access_encode(b, &CONTAINER_OF(n, struct kept_access, in_access)->fields);
         write_frame(image, IMAGE_ACCESS, slice_of(NULL, 0));

@@ -7,34 +7,30 @@
 
 #include <stdint.h>
 
-#define IMAGE_MAGIC         "HFIMAGE1"
-#define IMAGE_MAGIC_BYTES   8
-#define IMAGE_VERSION_FIRST 1 /* of level 1 */
-#define IMAGE_VERSION       2 /* of the levels above, says which */
+#define IMAGE_MAGIC       "HFQSTATE"
+#define IMAGE_MAGIC_BYTES 8
 
 #define IMAGE_HEADER_BYTES       48
 #define IMAGE_FRAME_HEAD_BYTES   5 /* u8 type, u32 size of what follows */
 #define IMAGE_MESSAGE_HEAD_BYTES 80
 #define IMAGE_FRAME_BYTES_MAX    (LIMIT_ENTRY_BYTES + 1024)
 
-/* In this order of first appearance: the level (version 2), access keys (level 5), each
- * queue with its kept logins (level 3), runs (level 6), sessions and history, then all
- * messages in any order, each with its trail (version 2) and what is known of its
- * deliveries (level 5) after it, and dedupids (level 5) among them, then the trailer. */
+/* Frames appear in this order: access keys; each queue with its previous logins, tasks,
+ * sessions and statistics; all messages in any order, mixed with dedupids; the trailer.
+ * A message's history and delivery information follow the message. */
 enum image_frame {
     IMAGE_QUEUE = 1,
     IMAGE_SESSION = 2,
     IMAGE_HISTORY = 3,
     IMAGE_MESSAGE = 4,
     IMAGE_TRAILER = 5,
-    IMAGE_LEVEL = 6,
     IMAGE_TRAIL = 7,
     IMAGE_KEPT_LOGIN = 8,
     IMAGE_GIVEN = 9,
     IMAGE_ACCESS = 10,
     IMAGE_DEDUP = 11,
     IMAGE_RUN = 12,
-    IMAGE_TOPIC = 13, /* these three (level 7) right after their queue */
+    IMAGE_TOPIC = 13, /* these three right after their queue */
     IMAGE_SEGMENT = 14,
     IMAGE_SUBSCRIPTION = 15,
     IMAGE_COPY = 16,    /* a message whose fields and blob an earlier one has */

@@ -13,10 +13,10 @@
 #include "queue/dedup.h"
 #include "queue/digest.h"
 #include "queue/events.h"
+#include "queue/format_version.h"
 #include "queue/history.h"
 #include "queue/image_format.h"
 #include "queue/image_message.h"
-#include "queue/level.h"
 #include "queue/place.h"
 #include "queue/run.h"
 #include "queue/subscription.h"
@@ -38,14 +38,13 @@ struct image_loader {
     uint64_t message_bytes; /* of all message frames so far */
     enum status status;     /* the first failure, which stays */
     bool has_header;
-    bool needs_level; /* its frame comes next */
     bool has_trailer;
     struct bytes pending; /* the beginning of a unit: the header or a frame */
     struct queue *queue;  /* the last one that was read */
     struct image_counts counts;
     uint64_t messages_digest;
-    struct message *last;         /* the one in the frame before, or NULL at first */
-    char needs[LEVEL_TEXT_BYTES]; /* to read what this program cannot */
+    struct message *last; /* the one in the frame before, or NULL at first */
+    char needs[FORMAT_VERSION_TEXT_BYTES]; /* to read what this program cannot */
 };
 
 struct image_loader *
@@ -82,13 +81,13 @@ load_header(struct image_loader *l, struct slice unit)
     uint16_t behind_secs = read_u16(&r);
     if (r.bad || memcmp(magic.data, IMAGE_MAGIC, IMAGE_MAGIC_BYTES) != 0)
         return ST_CORRUPT;
-    if (version < IMAGE_VERSION_FIRST)
+    if (version < FORMAT_VERSION_FIRST)
         return ST_CORRUPT;
-    if (version > IMAGE_VERSION) {
-        level_describe("image version", version, IMAGE_VERSION, l->needs);
+    if (version > FORMAT_VERSION_CURRENT) {
+        format_version_describe_unsupported(version, l->needs);
         return ST_VERSION;
     }
-    l->needs_level = version != IMAGE_VERSION_FIRST;
+    s->format_version = version;
     s->behind_secs = behind_secs;
     s->next_queue = read_u32(&r);
     s->applied = read_u64(&r);
@@ -103,56 +102,38 @@ load_header(struct image_loader *l, struct slice unit)
 }
 
 static enum status
-load_level(struct image_loader *l, struct reader *r)
-{
-    uint32_t level = read_u32(r);
-    if (!reader_done(r) || !l->needs_level || level <= HF_LEVEL_FIRST)
-        return ST_CORRUPT;
-    if (level > HF_LEVEL_NOW) {
-        level_describe("level", level, HF_LEVEL_NOW, l->needs);
-        return ST_VERSION;
-    }
-    l->state->level = level;
-    l->needs_level = false;
-    return ST_OK;
-}
-
-static enum status
 load_access(struct image_loader *l, struct reader *r)
 {
     struct state *s = l->state;
     struct record_access access;
     access_decode(r, &access);
-    if (!reader_done(r) || l->queue != NULL || s->level < HF_LEVEL_PULL ||
-        s->access.count >= LIMIT_ACCESS_KEYS || access_find(s, access.id) != NULL)
+    if (!reader_done(r) || l->queue != NULL || s->access.count >= LIMIT_ACCESS_KEYS ||
+        access_find(s, access.id) != NULL)
         return ST_CORRUPT;
     access_set(s, &access);
     return ST_OK;
 }
 
 static enum status
-read_queue_body(struct reader *r, uint32_t level, struct queue *q)
+read_queue_body(struct reader *r, struct queue *q)
 {
-    uint64_t named;
     uint8_t tier = read_u8(r);
     uint8_t name_size = read_u8(r);
-    uint16_t form = read_u16(r);
     if (r->bad || tier > TIER_DEV || name_size == 0 ||
-        name_size > LEVEL_NAME_BYTES(level))
+        name_size > LIMIT_QUEUE_NAME_BYTES)
         return ST_CORRUPT;
     q->tier = (enum queue_tier)tier;
     read_copy(r, q->name, name_size);
     q->created_ms = read_u64(r);
     q->next_order = read_u64(r);
     q->next_session = read_u64(r);
-    q->changed_ms = level < HF_LEVEL_PULL ? q->created_ms : read_u64(r);
-    enum status status = settings_get(r, form, q->tier, &named, q->settings);
+    q->changed_ms = read_u64(r);
+    enum status status = settings_get(r, q->tier, q->settings);
     if (status != ST_OK)
         return status;
     for (int i = 0; i < ROLE_COUNT; i++)
         login_secret_decode(r, &q->logins[i]);
     bool is_good = reader_done(r) && strlen(q->name) == name_size &&
-                   (named != 0) == (level >= HF_LEVEL_PAIRS) &&
                    q->created_ms < RECORD_TIME_LIMIT &&
                    q->changed_ms < RECORD_TIME_LIMIT &&
                    q->next_order <= 2 * RECORD_NUMBER_LIMIT &&
@@ -167,10 +148,10 @@ load_queue(struct image_loader *l, struct reader *r)
     uint32_t number = read_u32(r);
     uint32_t last = l->queue == NULL ? 0 : l->queue->number;
     if (r->bad || number <= last || number >= s->next_queue || l->counts.messages > 0 ||
-        s->queue_count >= LEVEL_QUEUES(s->level))
+        s->queue_count >= LIMIT_QUEUES)
         return ST_CORRUPT;
     struct queue *q = queue_new(number);
-    enum status status = read_queue_body(r, s->level, q);
+    enum status status = read_queue_body(r, q);
     if (status == ST_OK && state_queue_by_name(s, slice_from_text(q->name)) != NULL)
         status = ST_CORRUPT;
     if (status != ST_OK) {
@@ -247,7 +228,7 @@ static enum status
 load_trail(struct image_loader *l, struct reader *r)
 {
     struct message *m = l->last;
-    if (m == NULL || m->trail != NULL || l->state->level < HF_LEVEL_TRAILS)
+    if (m == NULL || m->trail != NULL)
         return ST_CORRUPT;
     uint64_t without = digest_message(m);
     enum status status = trail_decode(r, m);
@@ -261,10 +242,10 @@ static enum status
 load_given(struct image_loader *l, struct reader *r)
 {
     struct message *m = l->last;
-    if (m == NULL || message_was_given(m) || l->state->level < HF_LEVEL_PULL)
+    if (m == NULL || message_was_given(m))
         return ST_CORRUPT;
     uint64_t without = digest_message(m);
-    image_given_get(r, l->state->level, m);
+    image_given_get(r, m);
     l->messages_digest += digest_message(m) - without;
     bool is_good = reader_done(r) && message_was_given(m);
     return is_good ? ST_OK : ST_CORRUPT;
@@ -276,8 +257,7 @@ load_kept_login(struct image_loader *l, struct reader *r)
 {
     uint8_t role = read_u8(r);
     if (l->queue == NULL || l->counts.messages > 0 || role >= ROLE_COUNT ||
-        l->queue->kept_logins[role].until_ms != 0 ||
-        l->state->level < HF_LEVEL_KEPT_LOGINS)
+        l->queue->kept_logins[role].until_ms != 0)
         return ST_CORRUPT;
     struct kept_login *kept = &l->queue->kept_logins[role];
     kept->until_ms = read_u64(r);
@@ -340,7 +320,7 @@ load_frame(struct image_loader *l, struct slice unit)
     uint8_t type = unit.data[0];
     struct reader r = reader_of(slice_of(unit.data + IMAGE_FRAME_HEAD_BYTES,
                                          unit.size - IMAGE_FRAME_HEAD_BYTES));
-    if (l->has_trailer || (l->needs_level && type != IMAGE_LEVEL))
+    if (l->has_trailer)
         return ST_CORRUPT;
     switch ((enum image_frame)type) {
     case IMAGE_QUEUE:
@@ -360,8 +340,6 @@ load_frame(struct image_loader *l, struct slice unit)
         return image_subscription_get(l->state, l->queue, &r);
     case IMAGE_TRAILER:
         return load_trailer(l, &r);
-    case IMAGE_LEVEL:
-        return load_level(l, &r);
     case IMAGE_TRAIL:
         return load_trail(l, &r);
     case IMAGE_KEPT_LOGIN:
@@ -371,7 +349,7 @@ load_frame(struct image_loader *l, struct slice unit)
     case IMAGE_EVENT:
         return image_event_get(l->state, &r);
     case IMAGE_NOTICED:
-        return image_noticed_get(l->state, l->queue, &r);
+        return image_noticed_get(l->queue, &r);
     case IMAGE_ACCESS:
         return load_access(l, &r);
     case IMAGE_DEDUP:

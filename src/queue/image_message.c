@@ -4,7 +4,6 @@
 #include "base/crc32c.h"
 #include "base/limits.h"
 #include "queue/leased.h"
-#include "queue/level.h"
 #include "queue/shared.h"
 #include "queue/waiting.h"
 
@@ -90,9 +89,7 @@ image_message_load(struct state *s, struct reader *r, bool is_copy, struct messa
     m->ready_ms = spot.ready_ms;
     struct queue *q = state_queue(s, in.queue);
     if (q == NULL || q->topic != NULL || !queue_id_is_free(q, &m->id) ||
-        message_fields_level(&m->fields) > s->level ||
-        !spot_is_good(q, m, in.place, in.holder, &spot) ||
-        (spot.place == PLACE_LEASED && s->level < HF_LEVEL_PULL))
+        !spot_is_good(q, m, in.place, in.holder, &spot))
         return ST_CORRUPT;
     m->queue = spot.queue = q;
     if (m->is_damaged)

@@ -27,7 +27,7 @@ enum note_kind {
     NOTE_ROW,  /* a history had one row less */
     NOTE_TRIM, /* a history had more days */
     NOTE_EPOCH,
-    NOTE_LEVEL,
+    NOTE_FORMAT_VERSION,
     NOTE_TRAIL,        /* a message had one event less */
     NOTE_TEXT,         /* its trail had another text, or none */
     NOTE_ACCESS,       /* an access key was another one, or none */
@@ -82,7 +82,7 @@ struct note {
         } epoch;
         struct {
             uint32_t old;
-        } level;
+        } format_version;
         struct kept_event *event; /* _NEW; _GONE: owned */
         struct {
             struct queue *queue;

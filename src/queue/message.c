@@ -4,7 +4,6 @@
 
 #include "base/limits.h"
 #include "queue/dedup.h"
-#include "queue/level.h"
 #include "queue/move.h"
 #include "queue/shared.h"
 
@@ -72,14 +71,11 @@ queue_replay(struct state *s,
 
 /* Of one that is given to somebody. */
 static void
-count_delivery(const struct state *s,
-               const struct message *m,
-               uint64_t now_ms,
-               struct message_spot *spot)
+count_delivery(const struct message *m, uint64_t now_ms, struct message_spot *spot)
 {
     assert(m->place == PLACE_WAITING && "only a waiting message can be given");
     spot->deliveries++;
-    if (spot->given.first_ms != 0 || s->level < HF_LEVEL_PULL)
+    if (spot->given.first_ms != 0)
         return;
     /* A stamp may be a little old. */
     spot->given.first_ms =
@@ -93,7 +89,7 @@ message_assign(struct state *s, struct message *m, struct session *to, uint64_t 
 {
     assert(m->queue == to->queue && to->held_count < LIMIT_CAPACITY);
     struct message_spot spot = message_spot(m);
-    count_delivery(s, m, now_ms, &spot);
+    count_delivery(m, now_ms, &spot);
     spot.place = PLACE_HELD;
     spot_void_handle(&spot);
     spot.holder = to;
@@ -115,7 +111,7 @@ message_lease(struct state *s,
     assert((lease->lease > m->given.lease || m->given.lease == UINT32_MAX) &&
            "lease numbers grow until they wrap around");
     struct message_spot spot = message_spot(m);
-    count_delivery(s, m, now_ms, &spot);
+    count_delivery(m, now_ms, &spot);
     spot.place = PLACE_LEASED;
     spot.since = lease->until_ms;
     spot.given.lease = lease->lease;
@@ -163,10 +159,8 @@ message_redrive(struct state *s,
         return;
     }
     struct message_spot spot = message_waits_at(m, order, now_ms);
-    if (s->level >= HF_LEVEL_SWEEPS)
-        spot.deliveries = spot.given.deliveries_before = 0;
-    if (s->level >= HF_LEVEL_RUNS)
-        spot_renew(&spot, &m->fields, now_ms);
+    spot.deliveries = spot.given.deliveries_before = 0;
+    spot_renew(&spot, &m->fields, now_ms);
     if (to != m->queue) {
         spot.queue = to;
         spot.given.origin = 0;

@@ -7,7 +7,6 @@
 #include "queue/digest.h"
 #include "queue/envelope.h"
 #include "queue/image_format.h"
-#include "queue/level.h"
 #include "queue/place.h"
 #include "queue/trail.h"
 
@@ -108,8 +107,8 @@ get_block(struct reader *r, uint8_t number, uint64_t size, struct late_blocks *b
 }
 
 /* The next field, whose number is above last. One that is not known is refused: it is
- * only in what a newer program wrote at a higher level, and to pass over it would be to
- * lose what a client was promised. */
+ * only in what a newer program wrote in a later format version, and to pass over it
+ * would be to lose what a client was promised. */
 static enum status
 get_late(struct reader *r,
          uint8_t *last,
@@ -170,19 +169,6 @@ message_fields_are_good(const struct message_fields *f)
     return f->received_ms < RECORD_TIME_LIMIT && f->delay_secs <= LIMIT_SCHEDULE_SECS &&
            f->key_size <= LIMIT_KEY_BYTES && is_within(f->type, BODY_TEXT, BODY_AMQP) &&
            f->durability <= 2 && (f->attributes_kind != 0) == (f->attributes_size != 0);
-}
-
-uint32_t
-message_fields_level(const struct message_fields *f)
-{
-    if (f->envelope_size > 0 || f->is_replayed)
-        return HF_LEVEL_TOPICS;
-    if (f->type == BODY_AMQP || f->ttl_ms > 0 || f->delay_rest_ms > 0 ||
-        f->delay_secs > LIMIT_LATER_SECS)
-        return HF_LEVEL_LINKS;
-    if (f->attributes_size > 0)
-        return HF_LEVEL_PULL;
-    return count_late(f) == 0 ? HF_LEVEL_FIRST : HF_LEVEL_PAIRS;
 }
 
 void
@@ -417,13 +403,13 @@ image_given_put(struct bytes *out, const struct message *m)
 }
 
 void
-image_given_get(struct reader *r, uint32_t level, struct message *m)
+image_given_get(struct reader *r, struct message *m)
 {
     m->given.first_ms = read_u64(r);
     m->given.lease = read_u32(r);
     m->given.origin = read_u32(r);
     m->given.deliveries_before = read_u32(r);
-    if (level >= HF_LEVEL_RUNS && reader_left(r) > 0)
+    if (reader_left(r) > 0)
         m->given.renewed_secs = read_u32(r);
     if (m->given.deliveries_before > m->deliveries)
         r->bad = true;

@@ -80,8 +80,6 @@ message_fields_blob_bytes(const struct message_fields *f)
 
 /* Every field is in its range. */
 bool message_fields_are_good(const struct message_fields *f);
-/* The level that a cluster needs to keep them (queue/level.h). */
-uint32_t message_fields_level(const struct message_fields *f);
 
 #define DEDUP_BYTES 128 /* a dedupid at most */
 
@@ -159,7 +157,7 @@ enum status image_message_get(struct reader *r,
  * own after it, of those that have any of it. */
 bool message_was_given(const struct message *m);
 void image_given_put(struct bytes *out, const struct message *m);
-void image_given_get(struct reader *r, uint32_t level, struct message *m);
+void image_given_get(struct reader *r, struct message *m);
 
 /* One durable message, with its place. */
 uint64_t digest_message(const struct message *m);

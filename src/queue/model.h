@@ -29,14 +29,14 @@ enum place {
     PLACE_LEASED, /* held until a time, by somebody who need not be connected */
 };
 
-/* What else is known of a message's deliveries. All zero below HF_LEVEL_PULL. */
+/* What else is known of a message's deliveries. */
 struct given {
     uint64_t first_ms; /* when it was given first; 0: never */
     uint32_t lease;  /* number of its last lease, 0: none; with the id it is a handle */
     uint32_t origin; /* number of the queue whose dead letter it was; 0: none */
     uint32_t deliveries_before; /* those of that queue */
     /* From its acceptance to its last redrive, its replay, or its death in a subscription,
-     * rounded up; 0 below HF_LEVEL_RUNS. */
+     * rounded up. */
     uint32_t renewed_secs;
 };
 
@@ -146,7 +146,7 @@ struct queue {
     enum queue_tier tier;
     char name[LIMIT_QUEUE_NAME_BYTES + 1];
     uint64_t created_ms;
-    uint64_t changed_ms; /* its settings; below HF_LEVEL_PULL created_ms */
+    uint64_t changed_ms; /* when its settings last changed */
     uint64_t settings[SETTING_COUNT];
     struct login_secret logins[ROLE_COUNT];
     struct kept_login kept_logins[ROLE_COUNT];

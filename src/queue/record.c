@@ -8,7 +8,7 @@
 #include "base/limits.h"
 #include "queue/access.h"
 #include "queue/events.h"
-#include "queue/level.h"
+#include "queue/format_version.h"
 #include "queue/run.h"
 #include "queue/subscription.h"
 
@@ -43,7 +43,7 @@ record_type_name(enum record_type type)
         [RECORD_RELEASE] = "release",
         [RECORD_REDRIVE] = "redrive",
         [RECORD_HISTORY_TRIM] = "history-trim",
-        [RECORD_LEVEL] = "level",
+        [RECORD_FORMAT_VERSION] = "format-version",
         [RECORD_REDRIVE_SOME] = "redrive-some",
         [RECORD_PURGE] = "purge",
         [RECORD_SESSION_CLOSE] = "session-close",
@@ -122,9 +122,8 @@ put_create(struct bytes *out, const struct record_queue_create *create)
     assert(create->name.size > 0 && create->name.size <= LIMIT_QUEUE_NAME_BYTES);
     bytes_put_u8(out, (uint8_t)create->tier);
     bytes_put_u8(out, (uint8_t)create->name.size);
-    bytes_put_u16(out, settings_form(create->named));
     bytes_put_slice(out, create->name);
-    settings_put(out, create->named, create->settings);
+    settings_put(out, create->settings);
     for (int i = 0; i < ROLE_COUNT; i++)
         login_secret_encode(out, &create->logins[i]);
 }
@@ -253,9 +252,9 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
     case RECORD_EPOCH:
         bytes_put_u64(out, record->leader);
         break;
-    case RECORD_LEVEL:
-        assert(record->level >= HF_LEVEL_FIRST);
-        bytes_put_u32(out, record->level);
+    case RECORD_FORMAT_VERSION:
+        assert(record->format_version >= FORMAT_VERSION_FIRST);
+        bytes_put_u32(out, record->format_version);
         break;
     case RECORD_EVENT:
         events_encode(out, &record->event);

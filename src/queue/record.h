@@ -32,9 +32,9 @@ struct record {
     enum record_type type;
     uint32_t queue; /* queue number; 0 when it is about none (record_has_queue()) */
     union {
-        uint64_t leader; /* EPOCH: node id */
-        uint32_t level;  /* LEVEL, queue/level.h */
-        uint32_t count;  /* DEDUPS_FORGET, TOPIC_TRIM */
+        uint64_t leader;         /* EPOCH: node id */
+        uint32_t format_version; /* FORMAT_VERSION */
+        uint32_t count;          /* DEDUPS_FORGET, TOPIC_TRIM */
         struct record_access access;
         struct record_event event;
         struct record_receipts receipts;
@@ -66,9 +66,10 @@ struct record {
 static inline bool
 record_has_queue(enum record_type type)
 {
-    return type != RECORD_NOOP && type != RECORD_EPOCH && type != RECORD_LEVEL &&
-           type != RECORD_ACCESS_SET && type != RECORD_ACCESS_DELETE &&
-           type != RECORD_EVENT && type != RECORD_RECEIPTS;
+    return type != RECORD_NOOP && type != RECORD_EPOCH &&
+           type != RECORD_FORMAT_VERSION && type != RECORD_ACCESS_SET &&
+           type != RECORD_ACCESS_DELETE && type != RECORD_EVENT &&
+           type != RECORD_RECEIPTS;
 }
 
 /* Returns the type's name as holdfast-files(5) lists it, or "unknown". */

@@ -89,15 +89,13 @@ get_create(struct reader *r, struct record_queue_create *create)
 {
     uint8_t tier = read_u8(r);
     uint8_t name_size = read_u8(r);
-    uint16_t form = read_u16(r);
     create->name = read_slice(r, name_size);
     if (r->bad || tier > TIER_DEV || name_size == 0 ||
         name_size > LIMIT_QUEUE_NAME_BYTES ||
         memchr(create->name.data, 0, create->name.size) != NULL)
         return ST_CORRUPT;
     create->tier = (enum queue_tier)tier;
-    enum status status =
-        settings_get(r, form, create->tier, &create->named, create->settings);
+    enum status status = settings_get(r, create->tier, create->settings);
     if (status != ST_OK)
         return status;
     for (int i = 0; i < ROLE_COUNT; i++)
@@ -309,9 +307,9 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
     case RECORD_EPOCH:
         record->leader = read_u64(r);
         return ST_OK;
-    case RECORD_LEVEL:
-        record->level = read_u32(r);
-        return record->level == 0 ? ST_CORRUPT : ST_OK;
+    case RECORD_FORMAT_VERSION:
+        record->format_version = read_u32(r);
+        return record->format_version == 0 ? ST_CORRUPT : ST_OK;
     case RECORD_EVENT:
         events_decode(r, &record->event);
         return ST_OK;

@@ -33,36 +33,30 @@ enum record_type {
     RECORD_SESSION_RECEIVED = 19, /* first delivery of durability 0 */
     RECORD_STATS_ROW = 20,
     RECORD_USAGE_ROW = 21,
-    RECORD_RELEASE = 22,      /* one held message back to the waiting ones */
-    RECORD_REDRIVE = 23,      /* a dead letter back to the waiting ones, same id */
-    RECORD_HISTORY_TRIM = 24, /* rows of days before one are dropped */
-    RECORD_LEVEL = 25,        /* what the cluster may write from here on */
-    /* From level 2 on: */
-    RECORD_REDRIVE_SOME = 26,  /* dead letters back among the waiting ones */
-    RECORD_PURGE = 27,         /* waiting, held or dead ones are removed */
-    RECORD_SESSION_CLOSE = 28, /* as SESSION_END, by an operator */
-    /* From HF_LEVEL_PULL on: */
-    RECORD_LEASE = 29,       /* a waiting message is held until a time */
-    RECORD_EXTEND = 30,      /* until another time */
-    RECORD_LEASES_OVER = 31, /* the times of some are up: they come back */
-    RECORD_RETURN = 32,      /* one that is held or leased comes back */
-    RECORD_LINK_OPEN = 33,   /* HF_LEVEL_LINKS: as SESSION_OPEN, of a link */
-    RECORD_REASON =
-        34, /* HF_LEVEL_LINKS: why a message failed, in its holder's words */
-    RECORD_DEDUPS_FORGET = 37, /* the oldest dedupids of a queue */
-    RECORD_ACCESS_SET = 40,    /* an access key, new or with other fields */
+    RECORD_RELEASE = 22,        /* one held message back to the waiting ones */
+    RECORD_REDRIVE = 23,        /* a dead letter back to the waiting ones, same id */
+    RECORD_HISTORY_TRIM = 24,   /* rows of days before one are dropped */
+    RECORD_FORMAT_VERSION = 25, /* what the cluster may write from here on */
+    RECORD_REDRIVE_SOME = 26,   /* dead letters back among the waiting ones */
+    RECORD_PURGE = 27,          /* waiting, held or dead ones are removed */
+    RECORD_SESSION_CLOSE = 28,  /* as SESSION_END, by an operator */
+    RECORD_LEASE = 29,          /* a waiting message is held until a time */
+    RECORD_EXTEND = 30,         /* until another time */
+    RECORD_LEASES_OVER = 31,    /* the times of some are up: they come back */
+    RECORD_RETURN = 32,         /* one that is held or leased comes back */
+    RECORD_LINK_OPEN = 33,      /* as SESSION_OPEN, of a link */
+    RECORD_REASON = 34,         /* why a message failed, in its holder's words */
+    RECORD_DEDUPS_FORGET = 37,  /* the oldest dedupids of a queue */
+    RECORD_ACCESS_SET = 40,     /* an access key, new or with other fields */
     RECORD_ACCESS_DELETE = 41,
-    /* From HF_LEVEL_RUNS on: */
-    RECORD_RUN_SET = 43,  /* a run starts or ends */
-    RECORD_RUN_STEP = 44, /* it moves some messages */
-    /* From HF_LEVEL_TOPICS on: */
+    RECORD_RUN_SET = 43,    /* a run starts or ends */
+    RECORD_RUN_STEP = 44,   /* it moves some messages */
     RECORD_TOPIC_MAKE = 45, /* a queue made in this entry is a topic */
     RECORD_TOPIC_TRIM = 46, /* its archive drops the oldest segments */
     RECORD_SUBSCRIPTION_SET =
-        47,            /* a queue made in this entry is one; or one changes */
-    RECORD_FEED = 48,  /* it gets messages from the archive */
-    RECORD_EVENT = 50, /* a line of the audit log, or a notice */
-    /* From HF_LEVEL_STAY on: */
+        47,               /* a queue made in this entry is one; or one changes */
+    RECORD_FEED = 48,     /* it gets messages from the archive */
+    RECORD_EVENT = 50,    /* a line of the audit log, or a notice */
     RECORD_RECEIPTS = 51, /* answers, for the node of those who asked; no change */
     RECORD_SESSION_ATTACH = 52, /* saved no longer: its connection is still there */
     RECORD_TYPE_COUNT
@@ -72,7 +66,6 @@ struct record_queue_create {
     struct slice name;
     enum queue_tier tier;
     uint64_t settings[SETTING_COUNT];
-    uint64_t named; /* which of them stand in the record: settings_named() */
     struct login_secret logins[ROLE_COUNT];
 };
 
@@ -174,7 +167,7 @@ struct record_sweep {
 enum run_kind {
     RUN_REDRIVE, /* the queue's own dead letters, or those in NAME.dlq, wait again */
     RUN_MOVE,    /* what waits goes to another queue */
-    /* From HF_LEVEL_TOPICS on, of subscriptions: */
+    /* Only for subscriptions: */
     RUN_REPLAY,     /* messages come again from the archive */
     RUN_DRY_REPLAY, /* the same are only counted */
     RUN_KINDS

@@ -66,7 +66,7 @@ forget(struct state *s, const struct note *note)
     case NOTE_SETTING:
     case NOTE_ROW:
     case NOTE_EPOCH:
-    case NOTE_LEVEL:
+    case NOTE_FORMAT_VERSION:
     case NOTE_TRAIL:
         break;
     }
@@ -191,8 +191,8 @@ undo(struct state *s, const struct note *note)
         *note->subscription.fields = *note->subscription.old;
         mem_free(note->subscription.old);
         break;
-    case NOTE_LEVEL:
-        s->level = note->level.old;
+    case NOTE_FORMAT_VERSION:
+        s->format_version = note->format_version.old;
         break;
     case NOTE_TEXT:
         trail_undo_text(s, note->text.message, note->text.old);

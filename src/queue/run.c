@@ -4,7 +4,6 @@
 #include "base/mem.h"
 #include "queue/digest.h"
 #include "queue/journal_notes.h"
-#include "queue/level.h"
 #include "queue/sweep.h"
 #include "queue/trail.h"
 
@@ -105,8 +104,7 @@ void
 run_set(struct state *s, struct queue *q, const struct queue_run *run)
 {
     const struct queue_run *old = run_by_id(q, &run->id);
-    assert(s->level >= HF_LEVEL_RUNS &&
-           (q->subscription != NULL || !run_is_replay(run->kind)));
+    assert(q->subscription != NULL || !run_is_replay(run->kind));
     assert((run->state != RUN_RUNNING || run_running(q, run->kind) == old) &&
            "the entry does not fit: a second run of its kind");
     uint32_t count = count_runs(q);
@@ -259,7 +257,7 @@ image_run_get(struct state *s, struct queue *q, struct reader *r)
 {
     struct queue_run run;
     run_decode(r, &run);
-    if (!reader_done(r) || q == NULL || s->level < HF_LEVEL_RUNS ||
+    if (!reader_done(r) || q == NULL ||
         (run_is_replay(run.kind) && q->subscription == NULL) ||
         count_runs(q) == RUNS_KEPT || run_by_id(q, &run.id) != NULL ||
         (run.state == RUN_RUNNING && run_running(q, run.kind) != NULL))

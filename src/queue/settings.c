@@ -8,7 +8,6 @@
 
 #include "base/limits.h"
 #include "base/log.h"
-#include "queue/level.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -201,91 +200,33 @@ settings_defaults(enum queue_tier tier, uint64_t memory_bytes, uint64_t *ret_val
             clamp(memory_bytes / TASK_MEMORY_BYTES, TASKS_LEAST, TASKS_MOST);
 }
 
-#define FORM_PAIRS 0x100 /* and how many */
-
 _Static_assert(SETTING_COUNT < 64, "a set of settings is 64 bits");
 
-unsigned
-settings_count(uint32_t level)
-{
-    if (level < HF_LEVEL_PULL)
-        return SETTING_MANUAL_COUNT;
-    if (level < HF_LEVEL_LINKS)
-        return SETTING_DELETE_UNUSED_SECS;
-    return level < HF_LEVEL_TOPICS ? SETTING_ARCHIVE_DAYS : SETTING_COUNT;
-}
-
-uint64_t
-settings_named(uint32_t level)
-{
-    if (level < HF_LEVEL_PAIRS)
-        return 0;
-    return (UINT64_C(1) << settings_count(level)) - 1;
-}
-
-uint32_t
-settings_level(const uint64_t *values)
-{
-    uint32_t level = HF_LEVEL_FIRST;
-    for (unsigned id = SETTING_MANUAL_COUNT; id < SETTING_COUNT; id++)
-        while (values[id] != table[id].standard && id >= settings_count(level))
-            level++;
-    return level;
-}
-
-uint16_t
-settings_form(uint64_t named)
-{
-    uint16_t count = 0;
-    for (; named != 0; named &= named - 1)
-        count++;
-    return count == 0 ? SETTINGS_LISTED : FORM_PAIRS | count;
-}
-
 void
-settings_put(struct bytes *out, uint64_t named, const uint64_t *values)
+settings_put(struct bytes *out, const uint64_t *values)
 {
-    for (unsigned id = 0; named == 0 && id < SETTINGS_LISTED; id++)
-        bytes_put_u64(out, values[id]);
+    bytes_put_u8(out, SETTING_COUNT);
     for (unsigned id = 0; id < SETTING_COUNT; id++) {
-        if ((named >> id & 1) == 0)
-            continue;
         bytes_put_u8(out, (uint8_t)id);
         bytes_put_varint(out, values[id]);
     }
 }
 
-static enum status
-get_pairs(struct reader *r, unsigned count, uint64_t *ret_named, uint64_t *ret_values)
+enum status
+settings_get(struct reader *r, enum queue_tier tier, uint64_t *ret_values)
 {
+    unsigned count = read_u8(r);
+    unsigned min_id = 0;
+    settings_defaults(tier, 0, ret_values);
     for (unsigned i = 0; i < count; i++) {
         uint8_t id = read_u8(r);
         uint64_t value = read_varint(r);
-        if (r->bad || id >= SETTING_COUNT)
-            return r->bad ? ST_CORRUPT : ST_VERSION;
-        if (*ret_named >> id != 0) /* they ascend */
+        if (r->bad || id < min_id)
             return ST_CORRUPT;
+        if (id >= SETTING_COUNT)
+            return ST_VERSION;
         ret_values[id] = value;
-        *ret_named |= UINT64_C(1) << id;
+        min_id = id + 1u;
     }
-    return count == 0 ? ST_CORRUPT : ST_OK;
-}
-
-enum status
-settings_get(struct reader *r,
-             uint16_t form,
-             enum queue_tier tier,
-             uint64_t *ret_named,
-             uint64_t *ret_values)
-{
-    unsigned count = form & (FORM_PAIRS - 1);
-    settings_defaults(tier, 0, ret_values);
-    *ret_named = 0;
-    if (form == FORM_PAIRS + count)
-        return get_pairs(r, count, ret_named, ret_values);
-    if (form != SETTINGS_LISTED)
-        return ST_VERSION;
-    for (unsigned id = 0; id < SETTINGS_LISTED; id++)
-        ret_values[id] = read_u64(r);
     return r->bad ? ST_CORRUPT : ST_OK;
 }

@@ -24,8 +24,7 @@ enum setting_id {
     SETTING_MAX_WRITE_QUEUE_BYTES,
     SETTING_MESSAGE_TIMEOUT_SECS,
     SETTING_LOG_LEVEL,
-    /* Those so far are the manual's: what getcfg shows. The others are of
-     * HF_LEVEL_PULL; below it each has its default. */
+    /* The base protocol defines the settings above, and getcfg shows only those. */
     SETTING_MANUAL_COUNT,
     SETTING_MAX_DELIVERIES = SETTING_MANUAL_COUNT, /* 0: any number */
     SETTING_ON_EXHAUSTED,                          /* enum dead_fate */
@@ -44,11 +43,9 @@ enum setting_id {
     SETTING_DLQ_RETENTION_SECS, /* the same */
     SETTING_KEY_MODE,           /* enum key_mode */
     SETTING_KEY_LIMIT,
-    /* From HF_LEVEL_LINKS on: */
     SETTING_DELETE_UNUSED_SECS, /* empty and without clients for so long; 0: it stays */
-    /* From HF_LEVEL_TOPICS on: */
-    SETTING_ARCHIVE_DAYS,         /* of a topic */
-    SETTING_ARCHIVE_MAX_BYTES,    /* the same; 0: it has no archive */
+    SETTING_ARCHIVE_DAYS,       /* of a topic */
+    SETTING_ARCHIVE_MAX_BYTES,  /* the same; 0: it has no archive */
     SETTING_MAX_REPLAYS_PER_DAY,  /* of a subscription; 0: any number */
     SETTING_MAX_REDRIVES_PER_DAY, /* the same */
     SETTING_NOTICE_SECS,          /* between two notices that dead letters have grown */
@@ -108,26 +105,14 @@ enum setting_id setting_find(struct slice name);
 void
 settings_defaults(enum queue_tier tier, uint64_t memory_bytes, uint64_t *ret_values);
 
-/* How the settings of a queue stand in records and images. Below HF_LEVEL_PAIRS: a list
- * of the first SETTINGS_LISTED. From there on: pairs of number and value; one that is
- * not named has the default of a node with the least memory, so that what was written
- * before a setting was there can be read for ever. */
-#define SETTINGS_LISTED 14
-
-/* How many settings a level has: the first ones. */
-unsigned settings_count(uint32_t level);
-/* Which settings are named at a level, a bit each; 0: they are a list. */
-uint64_t settings_named(uint32_t level);
-/* The level that a cluster needs to keep such values (queue/level.h). */
-uint32_t settings_level(const uint64_t *values);
-/* What stands ahead of the queue's name and says how the settings after it stand. */
-uint16_t settings_form(uint64_t named);
-void settings_put(struct bytes *out, uint64_t named, const uint64_t *values);
-/* ST_VERSION: a form or a setting that only a newer program knows. */
-enum status settings_get(struct reader *r,
-                         uint16_t form,
-                         enum queue_tier tier,
-                         uint64_t *ret_named,
-                         uint64_t *ret_values) MUST_USE;
+/* Appends all settings of a queue as records and snapshots store them: a count, then
+ * pairs of id and value in ascending order of id. */
+void settings_put(struct bytes *out, const uint64_t *values);
+/* Decodes the output of settings_put() into SETTING_COUNT values. A missing setting gets
+ * the default of a node with minimal memory, so data stays readable when a later release
+ * adds a setting. Returns ST_VERSION for an unknown id, and ST_CORRUPT if the input is
+ * truncated or out of order. */
+enum status
+settings_get(struct reader *r, enum queue_tier tier, uint64_t *ret_values) MUST_USE;
 
 #endif

@@ -5,8 +5,8 @@
 #include "queue/access.h"
 #include "queue/dedup.h"
 #include "queue/events.h"
+#include "queue/format_version.h"
 #include "queue/journal.h"
-#include "queue/level.h"
 #include "queue/place.h"
 
 #include <assert.h>
@@ -22,7 +22,7 @@ state_new(void)
     access_init(s);
     s->events = events_new();
     s->next_queue = 1;
-    s->level = HF_LEVEL_FIRST;
+    s->format_version = FORMAT_VERSION_FIRST;
     return s;
 }
 

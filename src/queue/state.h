@@ -70,7 +70,7 @@ struct state {
     uint64_t messages_bytes;    /* of all queues, without shared blobs */
     uint64_t shared_bytes;      /* those, each once */
     uint64_t dedups;            /* of all queues */
-    uint32_t level;             /* what may be written: queue/level.h */
+    uint32_t format_version;    /* see queue/format_version.h */
     uint32_t next_queue;        /* number of the next queue */
     uint64_t directory_version; /* grows when queues, settings or logins change, also
                                    when a change is taken back; not replicated */
@@ -106,8 +106,8 @@ bool state_take_apart(struct state *s, uint32_t messages) MUST_USE;
  * are not commands leave gaps). Aborts with a line on stderr when the entry cannot be
  * read or does not fit. */
 void state_apply(struct state *s, uint64_t index, struct slice entry);
-/* False: the entry before raised the level above what this program knows
- * (state->level). Nothing after that is applied any more, and the node must stop. */
+/* Returns false if an entry raised the format version above FORMAT_VERSION_CURRENT. No
+ * later record is applied, and the node must stop. */
 bool state_is_readable(const struct state *s);
 /* One record, without moving applied or stamp_ms: for a leader that has no verb for it
  * (queues, logins, settings, history, EPOCH). stamp_ms is the entry's. */

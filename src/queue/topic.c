@@ -6,7 +6,6 @@
 #include "queue/dedup.h"
 #include "queue/digest.h"
 #include "queue/journal_notes.h"
-#include "queue/level.h"
 #include "queue/shared.h"
 #include "queue/subscription.h"
 
@@ -99,7 +98,7 @@ entry_next_archived(struct entry_reader *r, struct archived_record *ret_record)
 void
 topic_make(struct state *s, struct queue *q)
 {
-    assert(s->level >= HF_LEVEL_TOPICS && q->counts.messages == 0);
+    assert(q->counts.messages == 0);
     assert(q->topic == NULL && q->subscription == NULL &&
            "the entry does not fit: no plain queue");
     s->has_had_topic = true;
@@ -268,8 +267,8 @@ image_segment_put(struct bytes *out, const struct archive_segment *segment)
 enum status
 image_topic_get(struct state *s, struct queue *q, struct reader *r)
 {
-    if (q == NULL || s->level < HF_LEVEL_TOPICS || q->topic != NULL ||
-        q->subscription != NULL || q->counts.messages > 0)
+    if (q == NULL || q->topic != NULL || q->subscription != NULL ||
+        q->counts.messages > 0)
         return ST_CORRUPT;
     topic_make(s, q);
     struct topic *t = q->topic;

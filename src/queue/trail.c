@@ -5,7 +5,6 @@
 #include "base/text.h"
 #include "queue/image.h"
 #include "queue/journal_notes.h"
-#include "queue/level.h"
 
 #include <assert.h>
 #include <string.h>
@@ -94,7 +93,7 @@ is_reading_of_dead(const struct message *m, uint8_t kind)
 void
 trail_add(struct state *s, struct message *m, const struct trail_event *event)
 {
-    if (s->level < HF_LEVEL_TRAILS || m->fields.durability == 0)
+    if (m->fields.durability == 0)
         return;
     assert(event->kind > 0 && event->kind < TRAIL_KIND_COUNT);
     if (m->trail != NULL && is_reading_of_dead(m, event->kind))

@@ -4,7 +4,7 @@
  * the plain way costs nothing. From then on what happens to it is noted, with the
  * stamp: at most TRAIL_MOST events, of which the first ones and the last ones stay.
  * What readers do with a topic's dead letter is not noted: it would push the death out.
- * Replicated and in the image, from HF_LEVEL_TRAILS on; not for durability 0. */
+ * Replicated and in the image; not for durability 0. */
 #ifndef HF_QUEUE_TRAIL_H
 #define HF_QUEUE_TRAIL_H
 
@@ -14,20 +14,18 @@
 #define TRAIL_FIRST 4 /* that are never dropped */
 
 enum trail_kind {
-    TRAIL_HELD = 1,     /* given to a session, or leased */
-    TRAIL_ENDED = 2,    /* given back: its session ended */
-    TRAIL_EXPIRED = 3,  /* given back: the time of its saved session was up */
-    TRAIL_CLOSED = 4,   /* given back: an operator ended its session */
-    TRAIL_RELEASED = 5, /* given back alone */
-    TRAIL_NACKED = 6,   /* into the DLQ: rejected */
-    TRAIL_MOVED = 7,    /* into the DLQ: by an administrator */
-    TRAIL_DAMAGED = 8,  /* into the DLQ: its body was damaged */
-    TRAIL_REDRIVEN = 9, /* back among the waiting */
-    /* From HF_LEVEL_PULL on: */
+    TRAIL_HELD = 1,       /* given to a session, or leased */
+    TRAIL_ENDED = 2,      /* given back: its session ended */
+    TRAIL_EXPIRED = 3,    /* given back: the time of its saved session was up */
+    TRAIL_CLOSED = 4,     /* given back: an operator ended its session */
+    TRAIL_RELEASED = 5,   /* given back alone */
+    TRAIL_NACKED = 6,     /* into the DLQ: rejected */
+    TRAIL_MOVED = 7,      /* into the DLQ: by an administrator */
+    TRAIL_DAMAGED = 8,    /* into the DLQ: its body was damaged */
+    TRAIL_REDRIVEN = 9,   /* back among the waiting */
     TRAIL_OVERDUE = 10,   /* given back: its lease ended */
     TRAIL_EXHAUSTED = 11, /* dead: given as often as it may be */
-    /* From HF_LEVEL_LINKS on: */
-    TRAIL_DETACHED = 12, /* given back: its link ended */
+    TRAIL_DETACHED = 12,  /* given back: its link ended */
     TRAIL_KIND_COUNT
 };
 
@@ -69,7 +67,7 @@ void trail_set_text(struct state *s, struct message *m, struct slice text);
 
 /* The rest is for src/queue alone. */
 
-/* Notes the event unless the level or the message's durability forbid it. The image has
+/* Notes the event unless the message has durability 0. The image has
  * been told. */
 void trail_add(struct state *s, struct message *m, const struct trail_event *event);
 /* Takes the newest event back; lost: what it pushed out, or NULL. */

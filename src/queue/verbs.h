@@ -42,8 +42,8 @@ message_extend(struct state *s, struct message *m, const struct record_lease *le
 void
 message_release(struct state *s, struct message *m, uint64_t order, uint64_t now_ms);
 /* A dead letter, of its own queue or one that waits in another: it waits in the queue
- * `to` like a new one. From level 2 on, its deliveries count from zero again; from
- * HF_LEVEL_RUNS on, so does the time until it expires. When `to` has a copy of the
+ * `to` like a new one. Its delivery count and the time until it expires
+ * both start again. When `to` has a copy of the
  * message already (of a topic, or replayed), that one stands for both and m is gone. */
 void message_redrive(struct state *s,
                      struct message *m,

@@ -3,8 +3,8 @@
 #ifndef HF_REPLICA_IMAGING_H
 #define HF_REPLICA_IMAGING_H
 
+#include "queue/format_version.h"
 #include "queue/image.h"
-#include "queue/level.h"
 #include "raft/rlog.h"
 
 struct imaging {
@@ -18,7 +18,7 @@ struct imaging {
     struct image_loader *loader; /* a snapshot that is being loaded, or NULL */
     uint64_t load_index;
     uint64_t load_offset;
-    char needs[LEVEL_TEXT_BYTES]; /* after ST_VERSION: to read it */
+    char needs[FORMAT_VERSION_TEXT_BYTES]; /* after ST_VERSION: to read it */
 };
 
 /* least_bytes 0: the default of 64 MiB. */

@@ -8,8 +8,8 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "queue/format_version.h"
 #include "queue/journal.h"
-#include "queue/level.h"
 #include "replica/inside.h"
 
 #include <assert.h>
@@ -117,12 +117,12 @@ begin_leading(struct replica *r)
     tell_route(r);
 }
 
-/* The cluster's level was raised above what this program knows. */
+/* Stops the node because this program does not support the cluster's format version. */
 static void
 stop_too_old(struct replica *r)
 {
-    char needs[LEVEL_TEXT_BYTES];
-    level_describe("level", r->state->level, HF_LEVEL_NOW, needs);
+    char needs[FORMAT_VERSION_TEXT_BYTES];
+    format_version_describe_unsupported(r->state->format_version, needs);
     r->callbacks.fatal_cb(r->callbacks.ctx, ST_VERSION, needs);
 }
 

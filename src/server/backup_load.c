@@ -257,7 +257,7 @@ backup_print_json(const struct backup_options *o,
     json_put_u64(&w, "index", l->info.index);
     json_put_u64(&w, "term", l->info.term);
     json_put_u64(&w, "time_ms", l->info.time_ms);
-    json_put_u64(&w, "level", l->state->level);
+    json_put_u64(&w, "format_version", l->state->format_version);
     json_put_string(&w, "version", l->info.version);
     json_put_bool(&w, "all_queues", l->info.queue[0] == '\0');
     json_put_u64(&w, "messages", t.messages);

@@ -12,7 +12,6 @@
 #include "node/pages.h"
 #include "node/parts.h"
 #include "node/process.h"
-#include "queue/level.h"
 #include "queue/salvage.h"
 #include "raft/members.h"
 #include "raft/rlog.h"
@@ -44,24 +43,11 @@ bell_cb(uv_async_t *bell)
     disk_deliver(n->disk, replica_rlog(n->replica), node_now_ms());
 }
 
-/* What a peer must have said that it knows, or it would hang up at this frame; or 0. */
-static uint64_t
-feature_of(const struct rlog_frame *frame)
-{
-    if (frame->kind != ARCHIVE_FRAME)
-        return frame->kind == AGREEMENT_FRAME ? CLUSTER_FEATURE_AGREEMENT : 0;
-    return frame->head.data[0] == ARCHIVE_FRAME_WANT_ANY ? CLUSTER_FEATURE_MERGE
-                                                         : CLUSTER_FEATURE_ARCHIVE;
-}
-
 static void
 send_cb(void *ctx, uint64_t peer, const struct rlog_frame *frame)
 {
     struct node *n = ctx;
-    if (n->cluster == NULL)
-        return;
-    uint64_t feature = feature_of(frame);
-    if (feature == 0 || node_peer_takes(n, peer, feature))
+    if (n->cluster != NULL)
         cluster_send(n->cluster, peer, frame);
 }
 
@@ -283,7 +269,7 @@ open_replica(struct node *n)
     if (st != ST_OK)
         return st;
     uint64_t settings[SETTING_COUNT];
-    node_queue_settings(n, TIER_STANDARD, HF_LEVEL_PULL, settings);
+    node_queue_settings(n, TIER_STANDARD, settings);
     broker_set_queue_settings(replica_broker(n->replica), settings);
     node_begin_replay(n);
     return ST_OK;

@@ -9,7 +9,6 @@
 #include "broker/topics.h"
 #include "parcel/call.h"
 #include "queue/image.h"
-#include "queue/level.h"
 #include "tests/unit/broker/world.h"
 
 #include <assert.h>
@@ -33,8 +32,6 @@ static void
 make_topic(struct world *w, unsigned subscriptions)
 {
     struct subscription_spec spec = {.topic = slice_from_text("news")};
-    uint64_t batch;
-    enum status status = broker_raise_level(w->b, HF_LEVEL_NOW, &batch);
     world_spec(&spec.queue, "news");
     unsigned code = broker_create_topic(w->b, &spec.queue);
     for (unsigned i = 0; code == 0 && i < subscriptions; i++) {
@@ -45,7 +42,7 @@ make_topic(struct world *w, unsigned subscriptions)
         code = broker_create_subscription(w->b, &spec);
         world_commit(w);
     }
-    assert(status == ST_OK && code == 0);
+    assert(code == 0);
 }
 
 /* Gives the bytes of log. */

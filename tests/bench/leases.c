@@ -8,7 +8,6 @@
  * turn. One thread, without sockets and disk. */
 #include "base/mem.h"
 #include "parcel/call.h"
-#include "queue/level.h"
 #include "tests/unit/broker/world.h"
 
 #include <assert.h>
@@ -48,9 +47,6 @@ name_of(uint64_t number, char out[NAME_BYTES])
 static void
 make_queues(struct world *w, const struct scene *scene)
 {
-    uint64_t batch;
-    enum status status = broker_raise_level(w->b, HF_LEVEL_NOW, &batch);
-    assert(status == ST_OK);
     for (unsigned i = 0; i < scene->queues; i++) {
         char name[NAME_BYTES];
         struct queue_spec spec;

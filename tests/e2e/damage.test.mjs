@@ -6,7 +6,7 @@ import { closeSync, cpSync, existsSync, mkdtempSync, openSync, readFileSync, rea
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { Cluster, root, until } from "./lib.mjs";
+import { Cluster, crc32c, root, until } from "./lib.mjs";
 
 const bin = (folder, name) => {
   const base = process.env.HOLDFAST_BIN;
@@ -250,16 +250,6 @@ describe("a log that contradicts the cluster's", () => {
     assert.ok(listed(join(data(cluster, 3), asides(cluster, 3)[0], "snapshots")).length > 0);
   });
 });
-
-/** CRC-32C, bit by bit. */
-function crc32c(bytes) {
-  let crc = 0xffffffff;
-  for (const byte of bytes) {
-    crc ^= byte;
-    for (let i = 0; i < 8; i++) crc = (crc >>> 1) ^ (crc & 1 ? 0x82f63b78 : 0);
-  }
-  return (crc ^ 0xffffffff) >>> 0;
-}
 
 describe("a node that has applied something else, with nothing damaged", () => {
   let cluster;

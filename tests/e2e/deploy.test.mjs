@@ -2,7 +2,7 @@
 // none, and a local cluster that says what it did not do.
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
@@ -100,23 +100,6 @@ test("up says what of a --set does not count yet, and how it will", () => {
   for (const id of ["1", "2", "3"]) for (const verb of ["stop", "start"]) assert.equal(localCluster(verb, id).status, 0);
   assert.deepEqual([localCluster(...set).stderr, localCluster("up").stderr], ["", ""]);
   assert.match(localCluster("up", "--set", "cluster-token=other").stderr, /cluster-token cannot be changed in a cluster that has data/);
-});
-
-test("up starts a cluster whose level has no access keys yet, and makes the key when it has", () => {
-  const bin = join(folder, "bin"); // as if it were at such a level
-  mkdirSync(bin);
-  symlinkSync(program("server", "holdfastd"), join(bin, "holdfastd"));
-  writeFileSync(join(bin, "holdfastctl"), `#!/bin/sh\ncase " $* " in *" key create "*) echo "raise the level" >&2; exit 7;; esac\nexec ${program("ctl", "holdfastctl")} "$@"\n`, { mode: 0o755 });
-  const file = join(cluster.dir, "access-key.json");
-  rmSync(file);
-  const early = run(join(root, "deploy/local-cluster"), ["up", "--dir", cluster.dir], { env: { ...process.env, HOLDFAST_BIN: bin } });
-  assert.equal(early.status, 0, early.stderr);
-  assert.match(early.stderr, /no access key yet.*raise the level/);
-  assert.doesNotMatch(early.stdout, /access-key/);
-  assert.equal(localCluster("up").status, 0);
-  const { id, secret } = JSON.parse(readFileSync(file, "utf8"));
-  assert.equal(id, "local");
-  assert.notEqual(secret, cluster.info.access_key.secret);
 });
 
 test("the start of a node that was put out says so", async () => {

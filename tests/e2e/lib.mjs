@@ -45,6 +45,16 @@ export async function until(fn, ms = CONDITION_MS, every = 50) {
   }
 }
 
+/** Returns the CRC-32C of a buffer. */
+export function crc32c(bytes) {
+  let crc = 0xffffffff;
+  for (const byte of bytes) {
+    crc ^= byte;
+    for (let i = 0; i < 8; i++) crc = (crc >>> 1) ^ (crc & 1 ? 0x82f63b78 : 0);
+  }
+  return (crc ^ 0xffffffff) >>> 0;
+}
+
 const PORTS = 90; // of a cluster
 
 async function isFree(port) {

@@ -25,18 +25,17 @@ function run(...args) {
 }
 const at = (id, ...args) => run("--socket", nodeOf(id).socket, ...args);
 
-test("members and level are shown by every node", async () => {
-  const newest = at(1, "cluster", "level").out.members.find((m) => m.id === 1).reads;
-  await until(() => [1, 2, 3].every((id) => at(id, "cluster", "level").out.level === newest)); // a new cluster raises it by itself
+test("every node shows the members and the format version", () => {
   for (const { id } of cluster.info.nodes) {
     const { code, out } = at(id, "cluster", "members");
     assert.equal(code, 0);
     assert.deepEqual(out.members.map((m) => m.id), [1, 2, 3]);
     assert.equal(out.members.filter((m) => m.role === "leader").length, 1);
     assert.equal(at(id, "cluster", "status").out.member, "voter");
+    assert.equal(at(id, "cluster", "format-version").out.format_version, 1);
   }
-  assert.equal(at(2, "cluster", "level", String(newest)).code, 0, "to raise it again does nothing");
-  assert.equal(at(2, "cluster", "level", "99").code, 7, "no member reads that");
+  assert.equal(at(2, "cluster", "format-version", "1").code, 0, "setting the current version does nothing");
+  assert.equal(at(2, "cluster", "format-version", "99").code, 7, "no member supports that version");
 });
 
 const REFUSED = [
@@ -48,10 +47,10 @@ const REFUSED = [
   [2, "cluster", "add", "4", "127.0.0.1:99999"],
   [2, "cluster", "add", "4"],
   [4, "cluster", "step-down", "--to", "9"],
-  [7, "cluster", "level", "1"],
+  [7, "cluster", "format-version", "0"],
   [2, "cluster", "remove", "x", "--yes"],
   [2, "cluster", "remove", "3"], // not confirmed, and nobody to ask
-  [2, "cluster", "level", "two"],
+  [2, "cluster", "format-version", "two"],
   [2, "cluster", "invite", "4"],
   [2, "cluster", "replace", "3", "3", "127.0.0.1:1", "--yes"],
   [2, "cluster", "join"],

@@ -10,7 +10,6 @@ let cluster, admin, publisher;
 before(async () => {
   cluster = await Cluster.up({ nodes: 3 });
   await cluster.waitLeader();
-  await until(async () => (await ask("cluster", "level")).json.level >= 2); // a new cluster raises it by itself
   admin = await cluster.admin();
   publisher = await cluster.publisher({ node: 1 });
 }, { timeout: 120000 });

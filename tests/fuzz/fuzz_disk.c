@@ -20,8 +20,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define FORMATS        5
-#define FORMAT_VERSION 1
+#define FORMATS 5
 
 static struct disk disk = {.log_fd = -1};
 static char dir[] = "/tmp/holdfast-fuzz-XXXXXX";
@@ -209,7 +208,7 @@ static void
 fix_frame(uint8_t *in, size_t size, const char *magic)
 {
     memcpy(in, magic, 8);
-    put_u32(in + 8, FORMAT_VERSION);
+    put_u32(in + 8, DISK_FILE_VERSION);
     put_u32(in + size - 4, crc32c(0, in, size - 4));
 }
 

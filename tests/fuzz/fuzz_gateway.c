@@ -10,7 +10,6 @@
  * the bytes that its fields speak of; a gateway answers no request twice. */
 #include "gateway/loans.h"
 #include "parcel/call.h"
-#include "queue/level.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/gateway/travel.h"
 
@@ -94,7 +93,6 @@ gateway_with_clients(struct state *state)
     const struct gateway_head welcome = {GATEWAY_WELCOME, 1, 1,
                                          .nonce = options.id + 2};
     const struct gateway_view view = {.leader = LEADER};
-    state->level = HF_LEVEL_NOW;
     state->epoch_floor_ms = 1;
     state->epoch_leader = LEADER;
     struct gateway *g = gateway_new(&options, state);

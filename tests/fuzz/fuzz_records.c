@@ -81,6 +81,7 @@ check_decoding(struct slice entry)
     struct entry_reader reader;
     struct record record;
     struct bytes again = {0};
+    bool has_create = false;
     bool can_encode =
         !entry_has_skipped(entry); /* A skipped record decodes as a NOOP. */
     enum status status = entry_open(&reader, entry);
@@ -98,9 +99,12 @@ check_decoding(struct slice entry)
         }
         if (can_encode)
             entry_add(&again, &record);
+        has_create = has_create || record.type == RECORD_QUEUE_CREATE;
     }
     require(status == ST_NOTFOUND || status == ST_CORRUPT || status == ST_VERSION);
-    if (status == ST_NOTFOUND && can_encode)
+    /* The input may omit settings of a new queue, but the encoder writes all of them. */
+    bool has_added_settings = has_create && again.size > entry.size;
+    if (status == ST_NOTFOUND && can_encode && !has_added_settings)
         require(slice_equal(slice_of(again.data, again.size), entry));
     bytes_fini(&again);
     return status == ST_NOTFOUND && can_encode;

@@ -3,8 +3,8 @@
 
 #include "base/limits.h"
 #include "queue/access.h"
+#include "queue/format_version.h"
 #include "queue/leased.h"
-#include "queue/level.h"
 #include "queue/run.h"
 #include "queue/subscription.h"
 #include "queue/sweep.h"
@@ -110,8 +110,8 @@ fit_topic_publish(struct fit *fit, const struct queue *q, struct record *record)
 static bool
 is_just_made(const struct state *s, const struct queue *q)
 {
-    return s->level >= HF_LEVEL_TOPICS && q->created_ms > s->stamp_ms &&
-           q->counts.messages == 0 && q->topic == NULL && q->subscription == NULL;
+    return q->created_ms > s->stamp_ms && q->counts.messages == 0 && q->topic == NULL &&
+           q->subscription == NULL;
 }
 
 static bool
@@ -283,8 +283,7 @@ fit_run(const struct state *s, const struct queue *q, struct queue_run *run)
 {
     fit_bend_id(&run->id);
     run->moved %= UINT32_MAX; /* steps add to it */
-    return s->level >= HF_LEVEL_RUNS &&
-           (q->subscription != NULL || !run_is_replay(run->kind)) &&
+    return (q->subscription != NULL || !run_is_replay(run->kind)) &&
            (run->state != RUN_RUNNING ||
             run_running(q, run->kind) == run_by_id(q, &run->id));
 }
@@ -312,7 +311,7 @@ fit_step(struct fit *fit, const struct queue *q, struct record_run_step *step)
     return true;
 }
 
-/* For the first dead letter: it has a trail, if the level has them. */
+/* For the first dead letter: it has a trail. */
 static bool
 fit_reason(const struct queue *q, struct record_reason *fields)
 {
@@ -398,7 +397,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
         return fit_row(fit, &record->usage.at_secs);
     case RECORD_NOOP:
     case RECORD_EPOCH:
-    case RECORD_LEVEL:
+    case RECORD_FORMAT_VERSION:
     case RECORD_EVENT:
     case RECORD_RECEIPTS:
     case RECORD_ACCESS_SET:
@@ -413,46 +412,25 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     return true;
 }
 
-/* Below it no leader writes the record, and no image has what it makes. */
-static uint32_t
-level_of(const struct record *record)
-{
-    if (record->type == RECORD_PUBLISH) {
-        uint32_t level = message_fields_level(&record->publish.fields);
-        bool has_dedup = record->publish.dedup.size > 0;
-        return has_dedup && level < HF_LEVEL_PULL ? HF_LEVEL_PULL : level;
-    }
-    if (record->type == RECORD_LINK_OPEN || record->type == RECORD_REASON)
-        return HF_LEVEL_LINKS;
-    if (record->type == RECORD_SESSION_ATTACH)
-        return HF_LEVEL_STAY;
-    return record->type == RECORD_LEASE ? HF_LEVEL_PULL : HF_LEVEL_FIRST;
-}
-
 bool
 fit_record(struct fit *fit, struct record *record)
 {
     if (record->type == RECORD_NOOP || record->type == RECORD_EPOCH)
         return true;
-    if (record->type == RECORD_LEVEL) {
-        record->level = HF_LEVEL_FIRST + record->level % HF_LEVEL_NOW;
+    if (record->type == RECORD_FORMAT_VERSION) {
+        record->format_version = FORMAT_VERSION_CURRENT;
         return true;
     }
-    if (record->type == RECORD_EVENT)
-        return fit->state->level >= HF_LEVEL_TOPICS;
-    if (record->type == RECORD_RECEIPTS)
-        return fit->state->level >= HF_LEVEL_STAY;
+    if (record->type == RECORD_EVENT || record->type == RECORD_RECEIPTS)
+        return true;
     if (record->type == RECORD_ACCESS_SET)
-        return fit->state->level >= HF_LEVEL_PULL &&
-               fit->state->access.count < LIMIT_ACCESS_KEYS;
+        return fit->state->access.count < LIMIT_ACCESS_KEYS;
     if (record->type == RECORD_ACCESS_DELETE)
         return access_find(fit->state, record->access.id) != NULL;
     if (record->type == RECORD_QUEUE_CREATE)
         return fit_create(fit->state, record);
-    if (record->type == RECORD_LOGIN_SET && fit->state->level < HF_LEVEL_KEPT_LOGINS)
-        record->login.keep_until_ms = 0;
     const struct queue *q = pick_queue(fit->state, record->queue);
-    if (q == NULL || fit->state->level < level_of(record))
+    if (q == NULL)
         return false;
     record->queue = q->number;
     return fit_in_queue(fit, q, record);

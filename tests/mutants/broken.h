@@ -75,7 +75,6 @@ enum broken {
     BROKEN_FAIR,    /* fair keys go by age alone */
     BROKEN_DEDUP,   /* a dedupid is forgotten with its message */
     BROKEN_LATE,    /* retention ends a second late */
-    BROKEN_LEVEL,   /* a record of level 2 is written at level 1 */
     BROKEN_BOTH,    /* a run leaves a copy of what it moves */
     BROKEN_NEITHER, /* what a run has moved is gone at failover */
     BROKEN_ANEW,    /* what a run moves keeps its deliveries */

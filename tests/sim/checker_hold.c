@@ -146,7 +146,7 @@ checker_prove(struct sim *s, const struct chain *chain, uint64_t sent_us)
     LIST_FOREACH (node, &chain->held) {
         const struct holding *h = CONTAINER_OF(node, struct holding, in_chain);
         if (h->stolen_us != 0 && h->stolen_us < sent_us &&
-            !(s->is_newest && h->message->noticed_conn == chain->conn))
+            h->message->noticed_conn != chain->conn)
             sim_violation(s,
                           "one-holder: m%llu is held by session %llu and was given to "
                           "another at %llu us",
@@ -210,9 +210,9 @@ has_expired(const struct sim *s, const struct sim_conn *old)
     if (old->reign < s->reign_count && s->reigns[old->reign + 1].began_us < saved_us)
         saved_us = s->reigns[old->reign + 1].began_us;
     /* Those that it was attached to since may not have got that into the log. */
-    if (s->is_newest && old->doubt_us != 0 && old->doubt_us < saved_us)
+    if (old->doubt_us != 0 && old->doubt_us < saved_us)
         saved_us = old->doubt_us;
-    if (s->is_newest && old->heard_reign < s->reign_count &&
+    if (old->heard_reign < s->reign_count &&
         s->reigns[old->heard_reign + 1].began_us < saved_us)
         saved_us = s->reigns[old->heard_reign + 1].began_us;
     return s->now_us + sim_clock_gain_us(s) > saved_us + limit_us;

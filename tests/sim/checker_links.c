@@ -100,9 +100,9 @@ links_passed(struct sim *s, const struct sim_conn *conn, const struct delivery *
 
 /* One of an earlier leader waits for its node; any other goes at once. */
 static uint64_t
-kept_until_ms(const struct sim *s, const struct session *x, uint64_t began_ms)
+kept_until_ms(const struct session *x, uint64_t began_ms)
 {
-    bool is_awaited = s->is_newest && x->saved_ms <= began_ms;
+    bool is_awaited = x->saved_ms <= began_ms;
     return (is_awaited ? began_ms + LIMIT_STAY_MS : x->saved_ms) + 1000;
 }
 
@@ -115,7 +115,7 @@ check_given_back(struct sim *s, const struct state *state, uint64_t began_ms)
          n = tree_next(n)) {
         const struct session *x = CONTAINER_OF(n, struct session, in_line);
         if (began_ms == 0 ||
-            (x->is_saved && state->stamp_ms > kept_until_ms(s, x, began_ms)))
+            (x->is_saved && state->stamp_ms > kept_until_ms(x, began_ms)))
             sim_violation(s, "given-back: link %llu is over and still there",
                           (unsigned long long)x->number);
     }

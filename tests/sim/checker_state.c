@@ -3,7 +3,6 @@
 #include "base/mem.h"
 #include "checker.h"
 #include "client.h"
-#include "queue/level.h"
 #include "topics.h"
 
 #include <assert.h>
@@ -145,30 +144,13 @@ checker_node(struct checker *k, struct sim *s, struct sim_node *n)
     }
 }
 
-/* --- level --- */
-
-static bool
-is_of_first_level(const struct record *record)
-{
-    if (record->type == RECORD_PUBLISH)
-        return message_fields_level(&record->publish.fields) == HF_LEVEL_FIRST &&
-               record->publish.dedup.size == 0;
-    if (record->type == RECORD_QUEUE_CREATE)
-        return record->create.named == 0;
-    return record->type < RECORD_LEVEL;
-}
-
 void __real_entry_add(struct bytes *out, const struct record *record);
 void __wrap_entry_add(struct bytes *out, const struct record *record);
 
-/* A cluster whose level was not raised writes only what the first version reads. Of
- * images the loader asks the same. */
+/* The mutant BROKEN_RECEIPT leaves logged replies out of the entry. */
 void
 __wrap_entry_add(struct bytes *out, const struct record *record)
 {
-    if (!checker_world()->is_newest && !is_of_first_level(record))
-        sim_violation(checker_world(), "level: a record of type %u is too new",
-                      record->type);
     if (record->type != RECORD_RECEIPTS || !mutant_breaks(BROKEN_RECEIPT))
         __real_entry_add(out, record);
 }

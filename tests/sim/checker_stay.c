@@ -6,7 +6,6 @@
  *  silent    a leader that was stopped, or alone, says nothing before it has shown that it
  *            still leads. */
 #include "client.h"
-#include "queue/level.h"
 #include "words.h"
 
 #include <stdlib.h>
@@ -147,8 +146,7 @@ stay_closed_by_node(struct sim *s, const struct sim_conn *c)
 {
     struct sim_node *n = &s->nodes[c->node];
     s->counts.closed++;
-    if (n->is_told_gone || s->now_us + 1000 >= n->welcomed_us + STAY_US ||
-        replica_state(n->replica)->level < HF_LEVEL_STAY)
+    if (n->is_told_gone || s->now_us + 1000 >= n->welcomed_us + STAY_US)
         return;
     if (n->is_recovering && (n->is_blind || has_long_reading(&s->clients[c->client])))
         return;

@@ -282,19 +282,6 @@ told_no_room(struct sim *s, struct known *m)
     s->counts.no_room++;
 }
 
-/* It has a field that the cluster's level does not. */
-static void
-told_no_level(struct sim *s, struct known *m)
-{
-    for (uint32_t i = 1; i <= s->node_count; i++)
-        if (s->nodes[i].is_serving &&
-            broker_level(replica_broker(s->nodes[i].replica)) >=
-                message_fields_level(&m->fields))
-            sim_violation(s, "m%llu is refused for the level, which has all of it",
-                          key_of(m));
-    m->is_refused = true;
-}
-
 static void
 told_publish(struct checker *k,
              struct sim *s,
@@ -304,10 +291,6 @@ told_publish(struct checker *k,
 {
     if (reply->code == FAILURE_NO_ROOM) {
         told_no_room(s, op->message);
-        return;
-    }
-    if (reply->code == FAILURE_LEVEL) {
-        told_no_level(s, op->message);
         return;
     }
     if (reply->code != 0)

@@ -119,13 +119,13 @@ conn_at(struct sim *s, const struct broker *b, const struct parcel *parcel)
     if (c == NULL || s->nodes[c->node].epoch_leader != n->id ||
         s->nodes[c->node].epoch_floor_ms != replica_state(n->replica)->epoch_floor_ms)
         return NULL;
-    if (s->is_newest && c->reign != n->reign) {
+    if (c->reign != n->reign) {
         c->reign = n->reign;
         c->reign_us = s->now_us;
         c->learned_us = 0;
     }
     c->leader = n->id;
-    return c->reign == n->reign ? c : NULL;
+    return c;
 }
 
 void

@@ -256,14 +256,13 @@ sim_clients_open(struct sim *s)
         for (uint64_t i = sim_range(s, 1, 3); i > 0; i--)
             open_one(s, CLIENT_COPY_SUBSCRIBER);
     }
-    if (s->is_newest)
-        for (uint64_t i = sim_range(s, 3, 6); i > 0; i--)
-            open_one(s, CLIENT_PULL);
-    for (int i = 0; s->is_newest && i < 3; i++) {
+    for (uint64_t i = sim_range(s, 3, 6); i > 0; i--)
+        open_one(s, CLIENT_PULL);
+    for (int i = 0; i < 3; i++) {
         s->clients[s->client_count].link.is_producer = i == 0;
         open_one(s, CLIENT_LINK);
     }
-    if (s->is_newest && s->options.world / 4 % 2 == 0)
+    if (s->options.world / 4 % 2 == 0)
         s->news = mem_calloc(1, sizeof *s->news);
     for (enum news_role role = 0; s->news != NULL && role <= NEWS_PUBLISHER; role++) {
         s->clients[s->client_count].topic.role = role;

@@ -107,7 +107,7 @@ links_got(struct sim *s, struct sim_client *c, const struct parcel *parcel)
     if (parcel->kind <= PARCEL_REFUSED) {
         const struct request *r = CONTAINER_OF(parcel, struct request, parcel);
         if (parcel->kind == PARCEL_LOGIN && r->reply.code != 0)
-            client_drop(s, c); /* the level is not raised yet */
+            client_drop(s, c);
         else if (parcel->kind == PARCEL_PUBLISH &&
                  memcmp(r->context, &l->unsure, sizeof l->unsure) == 0)
             l->unsure = 0;

@@ -6,7 +6,6 @@
 
 #include "broker/broker.h"
 #include "broker/runner.h"
-#include "queue/level.h"
 
 #include <assert.h>
 
@@ -20,8 +19,6 @@ has_queue(struct sim *s)
     if (n == NULL || !s->has_queue || replica_is_handing_over(n->replica))
         return false;
     struct broker *b = replica_broker(n->replica);
-    if (broker_level(b) < HF_LEVEL_PULL)
-        return false;
     if (state_queue_by_name(replica_state(n->replica), spec.name) != NULL)
         return true;
     settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);

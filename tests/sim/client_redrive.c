@@ -4,7 +4,6 @@
 
 #include "broker/access.h"
 #include "broker/operate.h"
-#include "queue/level.h"
 #include "queue/sweep.h"
 
 static bool
@@ -28,7 +27,7 @@ pick(struct sim *s)
     return NULL;
 }
 
-/* By its id alone, or, where the level has it, by a sweep that finds just this one. */
+/* Redrives the message by its id, or by a bulk operation that matches only it. */
 static enum status
 redrive(struct sim *s, struct sim_node *n, const struct known *m, uint64_t *ret_batch)
 {
@@ -41,7 +40,7 @@ redrive(struct sim *s, struct sim_node *n, const struct known *m, uint64_t *ret_
                         .after = m->id,
                         .last = m->id};
     struct bulk_result result;
-    if (broker_level(b) < HF_LEVEL_SWEEPS || sim_chance(s, 500))
+    if (sim_chance(s, 500))
         return broker_redrive(b, name, &m->id, ret_batch);
     for (size_t i = UUID_SIZE; i > 0 && bulk.after.b[i - 1]-- == 0; i--)
         ; /* the id just before */
@@ -63,7 +62,7 @@ rotate(struct sim_node *n, const struct known *m)
                                    .keep_until_ms = broker_cluster_time_ms(b) + 500};
     uint64_t batch = 0;
     put_u64(set.login.salt, m->key);
-    if (broker_level(b) >= HF_LEVEL_KEPT_LOGINS && m->key % 2 == 0 &&
+    if (m->key % 2 == 0 &&
         broker_set_login(b, slice_from_text("demo"), &set, &batch) == ST_OK)
         n->sim->rotated_us[set.role] = n->sim->now_us;
 }
@@ -79,8 +78,6 @@ change_access(struct sim_node *n, const struct known *m)
                                 .secrets = {slice_from_text(secret)},
                                 .rules = slice_from_text("demo:publish,consume")};
     uint64_t batch = 0;
-    if (broker_level(b) < HF_LEVEL_PULL)
-        return;
     if (m->key % 3 == 0)
         (void)!broker_delete_access(b, key.id, &batch);
     else

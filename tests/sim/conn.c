@@ -42,20 +42,9 @@ sim_conn_open(struct sim *s, uint32_t client)
     struct sim_node *n = &s->nodes[sim_range(s, 1, s->node_count)];
     if (!n->is_alive || n->is_dying || s->now_us < n->paused_until_us)
         return NULL;
-    if (s->is_newest)
-        return s->has_queue && replica_accepts_clients(n->replica)
-                   ? conn_new(s, client, n)
-                   : NULL;
-    if (n->is_serving)
-        return conn_new(s, client, n);
-    uint64_t id = n->known_leader;
-    if (id == 0 || id == n->id || sim_is_cut(s, n->id, (uint32_t)id) ||
-        sim_is_cut(s, (uint32_t)id, n->id))
+    if (!s->has_queue || !replica_accepts_clients(n->replica))
         return NULL;
-    struct sim_node *leader = &s->nodes[id];
-    if (!leader->is_alive || !leader->is_serving)
-        return NULL;
-    return conn_new(s, client, leader);
+    return conn_new(s, client, n);
 }
 
 void
@@ -83,6 +72,7 @@ sim_conn_learned(struct sim *s, struct sim_conn *c)
         c->doubt_us = s->now_us;
 }
 
+/* Returns a random one-way latency between a client and its node. */
 static uint64_t
 way_us(struct sim *s)
 {
@@ -194,10 +184,8 @@ sim_conns_admit(struct sim *s, const struct sim_node *n, const struct parcel *p)
 {
     struct sim_conn *c = sim_conn_find(s, p->conn);
     assert(c != NULL && c->node == n->id);
-    if (!c->is_server_open || (!s->is_newest && c->reign != n->reign))
+    if (!c->is_server_open)
         return false;
-    if (p->kind == PARCEL_CLOSED && !s->is_newest)
-        sim_conn_learned(s, c);
     if (p->kind == PARCEL_CLOSED)
         c->is_server_open = false;
     return true;
@@ -205,7 +193,7 @@ sim_conns_admit(struct sim *s, const struct sim_node *n, const struct parcel *p)
 
 /* The node ends it; what it has said before still arrives (or not). */
 static void
-end_server(struct sim *s, struct sim_conn *c, bool may_lose)
+end_server(struct sim *s, struct sim_conn *c)
 {
     if (!c->is_server_open)
         return;
@@ -213,7 +201,7 @@ end_server(struct sim *s, struct sim_conn *c, bool may_lose)
     c->ended_us = s->now_us;
     if (!c->is_client_open || c->is_stuck)
         return;
-    if (may_lose && sim_chance(s, 500)) {
+    if (sim_chance(s, 500)) {
         c->is_stuck = true;
         push_hangup(s, c, s->now_us + sim_range(s, 50, 5000));
         return;
@@ -222,12 +210,12 @@ end_server(struct sim *s, struct sim_conn *c, bool may_lose)
 }
 
 void
-sim_conns_hang_up(struct sim *s, const struct sim_node *n, bool is_dead)
+sim_conns_hang_up(struct sim *s, const struct sim_node *n)
 {
     for (uint64_t i = 0; i < s->conn_count; i++) {
         struct sim_conn *c = s->conns[i];
         if (c->node == n->id)
-            end_server(s, c, is_dead);
+            end_server(s, c);
     }
 }
 

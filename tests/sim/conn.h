@@ -1,5 +1,6 @@
-/* Simulated connections between a client and the node that serves it. Both directions
- * keep their order. Either end may close, and the other end learns that later. */
+/* Simulated client connections. Any node can serve a connection, also across leader
+ * changes. Both directions preserve order. Either end may close the connection, and the
+ * other end learns of that later. */
 #ifndef HF_SIM_CONN_H
 #define HF_SIM_CONN_H
 

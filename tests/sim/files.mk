@@ -75,7 +75,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=gateway_recover,--wrap=gateway_receive,--wrap=channel_receive \
 	-Wl,--wrap=hub_turn,--wrap=broker_pause_origin,--wrap=channel_first_unsent \
 	-Wl,--wrap=call_new_release,--wrap=message_return \
-	-Wl,--wrap=entry_add,--wrap=batch_add_session \
+	-Wl,--wrap=entry_add \
 	-Wl,--wrap=link_credit,--wrap=link_detach,--wrap=settle_message,--wrap=publish_handle,--wrap=trail_set_text \
 	-Wl,--wrap=message_assign,--wrap=message_move,--wrap=waiting_ready,--wrap=keys_ready
 tests_sim_holdfast_sim_LDADD = tests/sim/libsmall.a $(BROKER_LIBS) $(RAFT_LIBS)

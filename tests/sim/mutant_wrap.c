@@ -9,7 +9,6 @@
 #include "queue/image.h"
 #include "queue/journal_notes.h"
 #include "queue/leased.h"
-#include "queue/level.h"
 #include "queue/move.h"
 #include "queue/place.h"
 #include "queue/waiting.h"
@@ -63,28 +62,6 @@ __wrap_batch_barrier(struct broker *b)
     if (mutant_breaks(BROKEN_READ) && !b->is_held)
         return TAG_NONE;
     return __real_batch_barrier(b);
-}
-
-void __real_batch_add_session(struct broker *b,
-                              struct part *part,
-                              enum record_type type,
-                              const struct record_session *fields);
-void __wrap_batch_add_session(struct broker *b,
-                              struct part *part,
-                              enum record_type type,
-                              const struct record_session *fields);
-
-/* Without trails the two types do the same. */
-void
-__wrap_batch_add_session(struct broker *b,
-                         struct part *part,
-                         enum record_type type,
-                         const struct record_session *fields)
-{
-    if (mutant_breaks(BROKEN_LEVEL) && type == RECORD_SESSION_END &&
-        b->state->level < HF_LEVEL_TRAILS)
-        type = RECORD_SESSION_CLOSE;
-    __real_batch_add_session(b, part, type, fields);
 }
 
 /* --- queue --- */

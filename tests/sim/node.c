@@ -3,7 +3,6 @@
 
 #include "base/mem.h"
 #include "checker.h"
-#include "queue/level.h"
 #include "words.h"
 
 #include <stdio.h>
@@ -71,14 +70,11 @@ route_cb(void *ctx, bool is_serving, uint64_t leader)
 {
     struct sim_node *n = ctx;
     struct sim *s = n->sim;
-    n->known_leader = leader;
+    (void)leader;
     if (is_serving && !n->is_serving)
         begin_reign(s, n);
-    if (!is_serving && n->is_serving) {
+    if (!is_serving && n->is_serving)
         end_reign(s, n);
-        if (!s->is_newest)
-            sim_conns_hang_up(s, n, false);
-    }
     n->is_serving = is_serving;
 }
 
@@ -197,7 +193,7 @@ sim_node_start(struct sim *s, struct sim_node *n)
     n->is_alive = true;
     n->is_dying = false;
     n->is_serving = false;
-    n->known_leader = n->epoch_leader = 0;
+    n->epoch_leader = 0;
     n->turn_at_us = UINT64_MAX;
     n->paused_until_us = n->backlog_us = 0;
     memset(n->is_linked, 0, sizeof n->is_linked);
@@ -219,7 +215,7 @@ sim_node_kill(struct sim *s, struct sim_node *n, bool is_machine)
     end_reign(s, n);
     if (is_machine)
         n->is_crashed = true;
-    sim_conns_hang_up(s, n, true);
+    sim_conns_hang_up(s, n);
     struct list_node *node;
     while ((node = list_pop_front(&n->parcels)) != NULL)
         parcel_free(CONTAINER_OF(node, struct parcel, in_queue));
@@ -326,9 +322,6 @@ create_queue(struct sim *s, struct sim_node *n)
         spec.logins[i].username[0] = 'x';
     }
     struct broker *b = replica_broker(n->replica);
-    if (s->is_newest && broker_level(b) < HF_LEVEL_NOW &&
-        broker_raise_level(b, HF_LEVEL_NOW, &s->queue_batch) != ST_OK)
-        sim_violation(s, "the level cannot be raised");
     s->queue_node = n->id;
     s->queue_lead = replica_lead_count(n->replica);
     if (broker_create_queue(b, &spec, &s->queue_batch) != ST_OK)

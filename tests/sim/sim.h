@@ -150,10 +150,9 @@ struct sim_node {
     uint64_t restart_us;  /* after a fatal error: how long it stays down, 0 = any */
     uint64_t started_us;
     uint64_t paused_until_us;
-    uint64_t backlog_us;   /* until then it works on what came while it was stopped */
-    int64_t clock_skew_ms; /* of the wall clock */
-    int64_t max_skew_ms;   /* the largest that it has had */
-    uint64_t known_leader;
+    uint64_t backlog_us;    /* until then it works on what came while it was stopped */
+    int64_t clock_skew_ms;  /* of the wall clock */
+    int64_t max_skew_ms;    /* the largest that it has had */
     uint64_t members_index; /* the last that it is known to have applied */
     uint64_t seen_applied;  /* oracle.c */
     uint64_t reign;         /* number of its present leadership, 0 = none */
@@ -217,8 +216,7 @@ struct sim {
     bool is_busy;       /* this seed: many publishes */
     bool is_lazy;       /* this seed: hardly anything is of durability 2 */
     bool is_paced;      /* this seed: small write queues */
-    bool is_newest;   /* this seed: at the newest level, not the first; in both modes */
-    bool is_stopping; /* publishers and administrators are done */
+    bool is_stopping;   /* publishers and administrators are done */
     struct sim_client *clients;
     uint32_t client_count;
     struct sim_conn **conns; /* by number, from 1 */
@@ -340,8 +338,8 @@ void sim_clients_close(struct sim *s);
 void sim_client_event(struct sim *s, struct sim_event *event);
 
 /* conn.c */
-/* The node closed all connections without a word, or died. */
-void sim_conns_hang_up(struct sim *s, const struct sim_node *n, bool is_dead);
+/* Ends all connections of a node that has died. */
+void sim_conns_hang_up(struct sim *s, const struct sim_node *n);
 /* Nothing passes on one of them any more; its ends learn it later. */
 void sim_conns_cut_one(struct sim *s);
 /* Parcels leave a node; takes them. */

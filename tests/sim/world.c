@@ -326,7 +326,6 @@ make_world(const struct sim_options *options)
     if (options->has_members)
         s->node_count =
             s->node_count + 2 < SIM_NODES_MAX ? s->node_count + 2 : SIM_NODES_MAX;
-    s->is_newest = options->world / 2 % 2 == 1;
     s->is_paced = sim_chance(s, 150);
     s->is_busy = sim_chance(s, 250);
     s->is_lazy = sim_chance(s, 400);

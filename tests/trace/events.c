@@ -299,10 +299,7 @@ on_operator(struct stage *stage, const struct words *words)
     uint64_t batch;
     enum status status;
     struct uuid id = {{0}};
-    if (strcmp(word(words, 0), "level") == 0) {
-        status = broker_raise_level(
-            stage->world.b, (uint32_t)strtoul(word(words, 1), NULL, 10), &batch);
-    } else if (strcmp(word(words, 0), "end-session") == 0) {
+    if (strcmp(word(words, 0), "end-session") == 0) {
         status = broker_end_session(stage->world.b, name,
                                     strtoull(word(words, 2), NULL, 10), &batch);
     } else if (strcmp(word(words, 0), "delete") == 0) {
@@ -394,16 +391,16 @@ static const struct {
     const char *name;
     void (*run)(struct stage *stage, const struct words *words);
 } events[] = {
-    {"login", on_login},        {"verified", on_verified}, {"publish", on_publish},
-    {"ack", on_settle},         {"nack", on_settle},       {"capacity", on_simple},
-    {"logout", on_simple},      {"refused", on_simple},    {"admin", on_admin},
-    {"close", on_signal},       {"progress", on_signal},   {"create", on_create},
-    {"delete", on_operator},    {"redrive", on_operator},  {"take", on_log},
-    {"commit", on_log},         {"commit-one", on_log},    {"lead", on_world},
-    {"stop-leading", on_world}, {"fail-over", on_world},   {"hand-over", on_world},
-    {"pass-on", on_world},      {"keep", on_world},        {"hold", on_world},
-    {"unhold", on_world},       {"barrier", on_world},     {"tick", on_tick},
-    {"live", on_live},          {"level", on_operator},    {"end-session", on_operator},
+    {"login", on_login},        {"verified", on_verified},    {"publish", on_publish},
+    {"ack", on_settle},         {"nack", on_settle},          {"capacity", on_simple},
+    {"logout", on_simple},      {"refused", on_simple},       {"admin", on_admin},
+    {"close", on_signal},       {"progress", on_signal},      {"create", on_create},
+    {"delete", on_operator},    {"redrive", on_operator},     {"take", on_log},
+    {"commit", on_log},         {"commit-one", on_log},       {"lead", on_world},
+    {"stop-leading", on_world}, {"fail-over", on_world},      {"hand-over", on_world},
+    {"pass-on", on_world},      {"keep", on_world},           {"hold", on_world},
+    {"unhold", on_world},       {"barrier", on_world},        {"tick", on_tick},
+    {"live", on_live},          {"end-session", on_operator},
 };
 
 static void

@@ -137,8 +137,6 @@ show_record(struct show *show, const struct record *record)
         bytes_printf(out, "history-trim before=%" PRIu64, record->before_day);
     } else if (type == RECORD_REDRIVE_SOME || type == RECORD_PURGE) {
         show_sweep(show, record);
-    } else if (type == RECORD_LEVEL) {
-        bytes_printf(out, "level %" PRIu32, record->level);
     } else {
         bytes_put_text(out, record_type_name(type));
     }

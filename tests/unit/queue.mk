@@ -11,7 +11,7 @@ tests_unit_test_queue_SOURCES = \
 	tests/unit/queue/test_image.c \
 	tests/unit/queue/test_image_bad.c \
 	tests/unit/queue/test_journal.c \
-	tests/unit/queue/test_level.c \
+	tests/unit/queue/test_format_version.c \
 	tests/unit/queue/test_model.c \
 	tests/unit/queue/test_record.c \
 	tests/unit/queue/test_salvage.c \

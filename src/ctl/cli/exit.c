@@ -46,7 +46,6 @@ exit_of_reply(uint16_t code)
     case FAILURE_KIND_CONFLICT:
     case FAILURE_KIND_FULL:
     case FAILURE_KIND_SERVER:
-    case FAILURE_KIND_OPERATOR:
     case FAILURE_KIND_DONE:
         break;
     }

@@ -36,7 +36,6 @@ static const struct columns MESSAGES = {
     1u << 2,
     {"id", "len", "delay", "durability", "type", "recdat"},
     {"id", "bytes", "delay", "dur", "type", "received (UTC)"}};
-/* Those that a leader of an older version does not send are empty. */
 static const struct columns DEAD_LETTERS = {
     "messages",
     9,

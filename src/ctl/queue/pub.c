@@ -14,8 +14,7 @@
 struct pub {
     const struct options *o;
     struct library library;
-    uint64_t count;      /* confirmed ones */
-    const char *dedupid; /* NULL: the library's; "": the cluster's level has none */
+    uint64_t count; /* confirmed ones */
 };
 
 static struct holdfast_publication
@@ -77,12 +76,7 @@ publish_body(struct pub *p, struct slice body)
     struct holdfast_error error;
     if (!p->o->is_binary && !utf8_is_valid(body))
         return ctl_fail(p->o, CTL_USAGE, "the body is not UTF-8 text: use --binary");
-    m.dedupid = p->dedupid;
     int failure = holdfast_publish(p->library.client, &m, &receipt, &error);
-    if (failure == FAILURE_LEVEL && p->dedupid == NULL) {
-        m.dedupid = p->dedupid = "";
-        failure = holdfast_publish(p->library.client, &m, &receipt, &error);
-    }
     if (failure == 0) {
         print_receipt(p->o, &receipt);
         p->count++;

@@ -21,7 +21,6 @@ amqp_error_of(unsigned code)
     case FAILURE_KIND_FULL:
         return AMQP_BECAUSE("resource-limit-exceeded", text);
     case FAILURE_KIND_CONFLICT:
-    case FAILURE_KIND_OPERATOR:
         return AMQP_BECAUSE("precondition-failed", text);
     case FAILURE_KIND_SERVER:
     case FAILURE_KIND_DONE:

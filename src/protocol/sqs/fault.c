@@ -57,7 +57,7 @@ static const struct fault_info table[FAULT_COUNT] = {
     [FAULT_NO_RESOURCE] = {"ResourceNotFoundException", "ResourceNotFoundException", 404,
         "There is no such queue, or no such running task."},
     [FAULT_UNSUPPORTED] = {"UnsupportedOperation", OLD "UnsupportedOperation", 400,
-        "The cluster cannot do this yet: ask its operator to raise its level."},
+        "The queue does not support this operation."},
     [FAULT_OVER_LIMIT] = {"OverLimit", "OverLimit", 403,
         "There are as many as there may be."},
     [FAULT_THROTTLED] = {"RequestThrottled", "RequestThrottled", 403,
@@ -85,8 +85,6 @@ fault_of_kind(enum failure_kind kind)
         return sqs_refuse(FAULT_THROTTLED, NULL);
     case FAILURE_KIND_SERVER:
         return sqs_refuse(FAULT_UNAVAILABLE, NULL);
-    case FAILURE_KIND_OPERATOR:
-        return sqs_refuse(FAULT_UNSUPPORTED, NULL);
     case FAILURE_KIND_LOGIN:
         return sqs_refuse(FAULT_DENIED, NULL);
     case FAILURE_KIND_REQUEST:

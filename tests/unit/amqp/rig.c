@@ -3,7 +3,6 @@
 
 #include "base/mem.h"
 #include "broker/operate.h"
-#include "queue/level.h"
 #include "tests/unit/gateway/travel.h"
 
 #include <assert.h>
@@ -65,13 +64,10 @@ rig_init(struct rig *r, bool needs_login)
     const struct amqp_options options = {needs_login, true,    RIG_IDLE_MS,
                                          wall_ms_cb,  keys_cb, r};
     struct queue_spec spec;
-    uint64_t batch;
     memset(r, 0, sizeof *r);
     list_init(&r->logins);
     world_init(&r->world, 1);
     world_lead(&r->world);
-    enum status status = broker_raise_level(r->world.b, HF_LEVEL_NOW, &batch);
-    assert(status == ST_OK);
     world_spec(&spec, "demo");
     world_create(&r->world, &spec);
     world_commit(&r->world);

@@ -3,7 +3,6 @@
 #include "archive/listing.h"
 #include "base/mem.h"
 #include "queue/envelope.h"
-#include "queue/level.h"
 
 #include <string.h>
 
@@ -201,13 +200,11 @@ keepers_init(struct keepers *t, uint32_t segment_bytes)
         t->nodes[i].all = t;
         kept_start(&t->nodes[i]);
     }
-    keepers_commit(t, &(struct record){.type = RECORD_LEVEL, .level = HF_LEVEL_NOW});
     for (uint32_t number = 1; number <= 2; number++) {
         struct record record = {
             .type = RECORD_QUEUE_CREATE,
             .queue = number,
-            .create = {.name = slice_from_text(number == 1 ? "one" : "two"),
-                       .named = settings_named(HF_LEVEL_NOW)}};
+            .create = {.name = slice_from_text(number == 1 ? "one" : "two")}};
         settings_defaults(TIER_STANDARD, 1u << 30, record.create.settings);
         record.create.settings[SETTING_ARCHIVE_MAX_BYTES] = 8 * segment_bytes;
         keepers_commit(t, &record);

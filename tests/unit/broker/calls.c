@@ -2,7 +2,6 @@
 #include "tests/unit/broker/calls.h"
 
 #include "base/mem.h"
-#include "queue/level.h"
 
 #include <check.h>
 
@@ -18,10 +17,8 @@ create_queue(struct world *w, const char *name)
 void
 calls_begin(struct world *w)
 {
-    uint64_t batch;
     world_init(w, 1);
     world_lead(w);
-    ck_assert_int_eq(broker_raise_level(w->b, HF_LEVEL_NOW, &batch), ST_OK);
     create_queue(w, "demo");
     world_drain(w);
 }

@@ -5,7 +5,7 @@
 #include "parcel/call.h"
 #include "tests/unit/broker/world.h"
 
-/* A leader at the newest level. */
+/* Starts a leader that has the queue "demo". */
 void calls_begin(struct world *w);
 void calls_end(struct world *w);
 void create_queue(struct world *w, const char *name);

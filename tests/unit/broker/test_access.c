@@ -1,7 +1,6 @@
 /* Tests of access keys: sets, rules and rights. */
 #include "broker/access.h"
 
-#include "queue/level.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/world.h"
 
@@ -156,8 +155,6 @@ START_TEST(a_key_is_made_changed_and_deleted_on_every_node)
     world_init(&w, 1);
     ck_assert_int_eq(set_key(&w, "a", "b", "*:admin"), ST_NOTLEADER);
     world_lead(&w);
-    ck_assert_int_eq(set_key(&w, "a", "b", "*:admin"), ST_VERSION);
-    ck_assert_int_eq(broker_raise_level(w.b, HF_LEVEL_PULL, &batch), ST_OK);
     ck_assert_int_eq(set_key(&w, "", "b", "*:admin"), ST_INVALID);
     ck_assert_int_eq(set_key(&w, "a/b", "b", "*:admin"), ST_INVALID);
     ck_assert_int_eq(set_key(&w, "a", "", "*:admin"), ST_INVALID);
@@ -184,11 +181,9 @@ END_TEST
 START_TEST(there_are_only_so_many_keys)
 {
     struct world w;
-    uint64_t batch = 0;
     char id[16];
     world_init(&w, 2);
     world_lead(&w);
-    ck_assert_int_eq(broker_raise_level(w.b, HF_LEVEL_PULL, &batch), ST_OK);
     for (unsigned i = 0; i <= LIMIT_ACCESS_KEYS; i++) {
         (void)snprintf(id, sizeof id, "k%u", i);
         ck_assert_int_eq(set_key(&w, id, "s", "*:admin"),

@@ -1,6 +1,7 @@
 /* Tests of the audit log and of notices: queue/events.h, broker/audit.h, broker/events.h. */
 #include "broker/audit.h"
 
+#include "broker/access.h"
 #include "broker/archive.h"
 #include "broker/events.h"
 #include "broker/operate.h"
@@ -8,7 +9,6 @@
 #include "broker/topics.h"
 #include "queue/events.h"
 #include "queue/image.h"
-#include "queue/level.h"
 #include "tests/unit/broker/calls.h"
 #include "tests/unit/broker/suites.h"
 
@@ -99,10 +99,8 @@ static void
 begin_subscription(struct world *w)
 {
     struct subscription_spec spec = {.topic = slice_from_text("news")};
-    uint64_t batch;
     world_init(w, 1);
     world_lead(w);
-    ck_assert_int_eq(broker_raise_level(w->b, HF_LEVEL_NOW, &batch), ST_OK);
     world_spec(&spec.queue, "news");
     ck_assert_uint_eq(broker_create_topic(w->b, &spec.queue), 0);
     world_spec(&spec.queue, "demo");
@@ -151,24 +149,7 @@ START_TEST(A1_an_event_is_committed_with_what_it_tells_of_or_not_at_all)
     }
     world_commit_one(&w);
     fail_over(&w);
-    expect(audit(&w, &OPERATOR), 1, "{'lease-secs':7}}],'last':3,'more':false");
-    calls_end(&w);
-}
-END_TEST
-
-START_TEST(A1_below_its_level_there_is_none)
-{
-    struct world w;
-    uint64_t batch;
-    world_init(&w, 1);
-    world_lead(&w);
-    ck_assert_int_eq(broker_raise_level(w.b, HF_LEVEL_TOPICS - 1, &batch), ST_OK);
-    create_queue(&w, "demo");
-    kill_one(&w);
-    pass(&w, 1);
-    ck_assert_ptr_null(events_newest(w.other));
-    ck_assert_int_eq(broker_raise_level(w.b, HF_LEVEL_TOPICS, &batch), ST_OK);
-    expect(audit(&w, &OPERATOR), 1, "{'level':7}}],'last':1");
+    expect(audit(&w, &OPERATOR), 1, "{'lease-secs':7}}],'last':2,'more':false");
     calls_end(&w);
 }
 END_TEST
@@ -265,9 +246,9 @@ START_TEST(A1_old_events_go_and_their_numbers_do_not_come_again)
     struct world w;
     calls_begin(&w);
     pass(&w, EVENTS_KEEP_MS + 1000);
-    expect(audit(&w, &OPERATOR), 1, "[],'last':2");
+    expect(audit(&w, &OPERATOR), 1, "[],'last':1");
     set_setting(&w, SETTING_LEASE_SECS, 7);
-    ck_assert_uint_eq(events_after(w.state, 0)->number, 3);
+    ck_assert_uint_eq(events_after(w.state, 0)->number, 2);
     calls_end(&w);
 }
 END_TEST
@@ -284,11 +265,11 @@ START_TEST(A1_is_read_by_name_time_and_page)
         int count;
         const char *end;
     } cases[] = {
-        {{EVENTS_AUDIT, .count = 2}, 2, "'last':2,'more':true"},
-        {{EVENTS_AUDIT, .count = 1, .after = 2}, 1, "'last':3,'more':false"},
-        {{EVENTS_AUDIT, .after = UINT64_MAX}, 0, "'last':3,'more':false"},
+        {{EVENTS_AUDIT, .count = 1}, 1, "'last':1,'more':true"},
+        {{EVENTS_AUDIT, .count = 1, .after = 1}, 1, "'last':2,'more':false"},
+        {{EVENTS_AUDIT, .after = UINT64_MAX}, 0, "'last':2,'more':false"},
         {{EVENTS_AUDIT, .from_ms = then_ms}, 1, "other"},
-        {{EVENTS_AUDIT, .to_ms = then_ms}, 2, "demo"},
+        {{EVENTS_AUDIT, .to_ms = then_ms}, 1, "demo"},
         {{EVENTS_AUDIT, .name_size = 4, .name = "demo"}, 1, "demo"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -311,7 +292,12 @@ audit_with(struct world *w, const char *rules)
 START_TEST(L4_who_has_only_the_topic_sees_runs_and_not_who)
 {
     struct world w;
+    const struct record_access key = {.id = slice_from_text("app"),
+                                      .secrets = {slice_from_text("secret")},
+                                      .rules = slice_from_text("*:publish")};
+    uint64_t batch;
     begin_subscription(&w);
+    ck_assert_int_eq(broker_set_access(w.b, &key, &batch), ST_OK);
     act_as(&w, "vendor");
     kill_one(&w);
     act_as(&w, "vendor");
@@ -327,8 +313,8 @@ START_TEST(L4_who_has_only_the_topic_sees_runs_and_not_who)
     expect(audit_with(&w, "demo:manage"), 3, "vendor");
     expect(audit_with(&w, "demo:manage"), 0, "topic.create");
     expect(audit_with(&w, "*:publish,consume"), 0, "'number'");
-    expect(audit_with(&w, "*:manage d*:admin"), 0, "cluster.level");
-    expect(audit_with(&w, "*:admin"), 1, "cluster.level");
+    expect(audit_with(&w, "*:manage d*:admin"), 0, "key.create");
+    expect(audit_with(&w, "*:admin"), 1, "key.create");
     calls_end(&w);
 }
 END_TEST
@@ -437,7 +423,6 @@ suite_audit(void)
     TCase *tc = tcase_create("audit");
     tcase_set_timeout(tc, 120);
     tcase_add_test(tc, A1_an_event_is_committed_with_what_it_tells_of_or_not_at_all);
-    tcase_add_test(tc, A1_below_its_level_there_is_none);
     tcase_add_test(tc, A1_a_run_ends_in_the_name_of_who_started_or_cancelled_it);
     tcase_add_test(tc, A1_a_run_has_an_end_also_when_its_subscription_is_deleted);
     tcase_add_test(tc, A1_all_steps_of_a_purge_are_its_callers_and_expiry_is_nobodys);

@@ -6,7 +6,6 @@
 #include "base/crc32c.h"
 #include "broker/inside.h"
 #include "broker/operate.h"
-#include "queue/level.h"
 #include "queue/sweep.h"
 #include "queue/trail.h"
 
@@ -58,10 +57,8 @@ static void
 setup(void)
 {
     struct queue_spec spec;
-    uint64_t batch;
     world_init(&w, 1);
     world_lead(&w);
-    ck_assert_int_eq(broker_raise_level(w.b, HF_LEVEL_NOW, &batch), ST_OK);
     world_spec(&spec, "demo");
     spec.settings[SETTING_MAX_MESSAGES] = 2 * MESSAGES;
     world_create(&w, &spec);

@@ -6,7 +6,6 @@
 #include "base/mem.h"
 #include "broker/inside.h"
 #include "parcel/call.h"
-#include "queue/level.h"
 #include "queue/waiting.h"
 
 #include <string.h>

@@ -3,7 +3,6 @@
 #include "tests/unit/broker/suites.h"
 
 #include "base/mem.h"
-#include "queue/level.h"
 
 #include <string.h>
 

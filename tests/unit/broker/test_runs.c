@@ -2,7 +2,6 @@
 #include "broker/runner.h"
 
 #include "queue/image.h"
-#include "queue/level.h"
 #include "tests/unit/broker/calls.h"
 #include "tests/unit/broker/suites.h"
 
@@ -302,19 +301,6 @@ START_TEST(retention_begins_again_with_a_redrive)
 }
 END_TEST
 
-START_TEST(there_are_no_runs_below_their_level)
-{
-    struct world w;
-    uint64_t batch;
-    world_init(&w, 1);
-    world_lead(&w);
-    ck_assert_int_eq(broker_raise_level(w.b, HF_LEVEL_RUNS - 1, &batch), ST_OK);
-    create_queue(&w, "demo");
-    ck_assert_uint_eq(start(&w, RUN_REDRIVE, 0), FAILURE_LEVEL);
-    calls_end(&w);
-}
-END_TEST
-
 Suite *
 suite_runs(void)
 {
@@ -335,7 +321,6 @@ suite_runs(void)
     tcase_add_test(tc, calls_start_list_and_cancel_moves_of_dead_letter_queues);
     tcase_add_loop_test(tc, retention_begins_again_with_a_redrive, RUN_REDRIVE,
                         RUN_MOVE + 1);
-    tcase_add_test(tc, there_are_no_runs_below_their_level);
     suite_add_tcase(suite, tc);
     return suite;
 }

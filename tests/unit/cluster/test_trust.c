@@ -192,14 +192,13 @@ START_TEST(a_stand_by_that_has_nothing_yet_is_let_in)
     struct cluster_options one = rig_options(&rig, 1);
     struct cluster_options two = rig_options(&rig, 2);
     one.members.members[1].is_voter = false;
-    two.features = CLUSTER_FEATURE_BLANK | CLUSTER_FEATURE_LEVEL(2);
+    two.features = CLUSTER_FEATURE_BLANK | CLUSTER_FEATURE_FORMAT_VERSION(2);
     ck_assert_int_eq(rig_start_with(&rig, &one), ST_OK);
     ck_assert_int_eq(rig_start_with(&rig, &two), ST_OK);
     struct cluster_peer_info info = {0};
     ck_assert(rig_connect(&rig, 1, 2));
     ck_assert_int_eq(cluster_peer(rig.nodes[1].cluster, 2, &info), ST_OK);
-    ck_assert_uint_eq(cluster_feature_level(info.features), 2);
-    ck_assert_uint_eq(cluster_feature_level(0), 1);
+    ck_assert_uint_eq(cluster_feature_format_version(info.features), 2);
 }
 END_TEST
 

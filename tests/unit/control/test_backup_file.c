@@ -224,7 +224,7 @@ END_TEST
 START_TEST(a_newer_version_is_called_that)
 {
     make_file(SHORT_BYTES);
-    put_u32(file.data + 8, 2);
+    put_u32(file.data + 8, get_u32(file.data + 8) + 1);
     put_u32(file.data + BACKUP_HEAD_BYTES - 4,
             crc32c(0, file.data, BACKUP_HEAD_BYTES - 4));
     ck_assert_int_eq(read_all(file.size, NULL, NULL), ST_VERSION);
@@ -247,11 +247,11 @@ static const struct {
     size_t at;
     const char *hex;
 } EXAMPLE[] = {
-    {0, "48464241434b5550 01000000 00000400 3031323334353637 3839616263646500"},
+    {0, "48464241434b5550 02000000 00000400 3031323334353637 3839616263646500"},
     {32, "0100000000000000 d607000000000000 0200000000000000 8877665544332211"},
     {64, "f0dd872da2010000 2800000000000000 8a6ed028 00000000 6f7264657273"},
     {152, "302e312e30"},
-    {508, "fa84eb21"},
+    {508, "1381a3bf"},
     {512, "28000000 eee30359"},
     {520, "0004080d11161a1f 23272c3035393e42 464b4f54585d6165 6a6e73777c808489"},
     {552, "8d92969b9fa3a8ac"},

@@ -2,7 +2,6 @@
 #include "tests/unit/gateway/rig.h"
 
 #include "base/mem.h"
-#include "queue/level.h"
 
 #include <check.h>
 #include <stdio.h>
@@ -193,13 +192,9 @@ rig_create(const char *name)
 struct rig *
 rig_begin(void)
 {
-    uint64_t batch;
     memset(&rig, 0, sizeof rig);
     three_start(&rig.three);
     elect(OLD);
-    ck_assert_int_eq(
-        broker_raise_level(replica_broker(rig_replica(OLD)), HF_LEVEL_NOW, &batch),
-        ST_OK);
     (void)rig_create("demo");
     rig_run(300);
     for (int node = 1; node <= NODES; node++)

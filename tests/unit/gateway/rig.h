@@ -1,4 +1,4 @@
-/* Rig: three replicas at the newest level with the queue "demo", and their clients as parcels.
+/* Rig: three replicas with the queue "demo", and their clients as parcels.
  * Every password is good. One rig in a process. */
 #ifndef HF_TESTS_UNIT_GATEWAY_RIG_H
 #define HF_TESTS_UNIT_GATEWAY_RIG_H

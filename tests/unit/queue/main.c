@@ -17,7 +17,7 @@ main(void)
     srunner_add_suite(runner, suite_image());
     srunner_add_suite(runner, suite_image_bad());
     srunner_add_suite(runner, suite_salvage());
-    srunner_add_suite(runner, suite_level());
+    srunner_add_suite(runner, suite_format_version());
     srunner_add_suite(runner, suite_trail());
     srunner_add_suite(runner, suite_sweep());
     srunner_run_all(runner, CK_ENV);

@@ -3,7 +3,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "queue/level.h"
+#include "queue/format_version.h"
 #include "queue/sweep.h"
 
 #include <check.h>
@@ -27,7 +27,6 @@ rig_init(struct rig *rig, uint64_t seed)
     memset(rig, 0, sizeof *rig);
     rig->random = seed;
     rig->now_ms = START_MS;
-    rig->most_level = HF_LEVEL_NOW;
     rig->a = state_new();
     rig->b = state_new();
     rig->journal = journal_new();
@@ -147,9 +146,7 @@ rig_queue(struct rig *rig, const char *name, uint64_t max_tasks)
     record.create.name = slice_from_text(name);
     settings_defaults(TIER_STANDARD, (uint64_t)1 << 30, record.create.settings);
     record.create.settings[SETTING_MAX_TASKS] = max_tasks;
-    record.create.named = settings_named(rig->a->level);
-    if (rig->a->level >= HF_LEVEL_PULL)
-        record.create.settings[SETTING_KEY_MODE] = rig_random(rig, KEY_MODE_FAIR + 1);
+    record.create.settings[SETTING_KEY_MODE] = rig_random(rig, KEY_MODE_FAIR + 1);
     for (int i = 0; i < ROLE_COUNT; i++)
         record.create.logins[i] = sample_login("somebody");
     rig_do(rig, &record);
@@ -169,13 +166,13 @@ rig_publish(struct rig *rig, struct queue *q, uint8_t durability, const char *bo
         rig_random(rig, 4) == 0 ? (uint32_t)rig_random(rig, 172801) : 0;
     publish->fields.durability = durability;
     const char *key = rig_random(rig, 3) == 0 ? "order-1234" : "";
-    if (rig->a->level >= HF_LEVEL_PULL && rig_random(rig, 3) == 0)
+    if (rig_random(rig, 3) == 0)
         key = "order-5";
     record_publish_set_body(publish, slice_from_text(key), slice_from_text(body));
-    if (rig->a->level >= HF_LEVEL_PULL && rig_random(rig, 4) == 0)
+    if (rig_random(rig, 4) == 0)
         record_publish_set_attributes(publish, 1, slice_from_text("{\"a\":\"b\"}"));
     char dedup[8];
-    if (rig->a->level >= HF_LEVEL_PULL && durability > 0 && rig_random(rig, 2) == 0) {
+    if (durability > 0 && rig_random(rig, 2) == 0) {
         (void)snprintf(dedup, sizeof dedup, "id-%d", (int)rig_random(rig, 20));
         publish->dedup = slice_from_text(dedup);
     }
@@ -194,7 +191,7 @@ struct session *
 rig_session(struct rig *rig, struct queue *q, uint32_t capacity)
 {
     struct record record = {.type = RECORD_SESSION_OPEN, .queue = q->number};
-    bool is_link = rig->a->level >= HF_LEVEL_LINKS && q->next_session % 4 == 0;
+    bool is_link = q->next_session % 4 == 0;
     if (is_link)
         record.type = RECORD_LINK_OPEN;
     record.session.session = q->next_session;
@@ -307,8 +304,8 @@ rig_sample(enum record_type type)
     record.queue = record_has_queue(type) ? 9 : 0;
     if (type == RECORD_EPOCH) {
         record.leader = 3;
-    } else if (type == RECORD_LEVEL) {
-        record.level = HF_LEVEL_NOW;
+    } else if (type == RECORD_FORMAT_VERSION) {
+        record.format_version = FORMAT_VERSION_CURRENT;
     } else if (type == RECORD_ACCESS_SET || type == RECORD_ACCESS_DELETE) {
         fill_sample_access(&record.access);
     } else if (type == RECORD_EVENT) {
@@ -321,7 +318,6 @@ rig_sample(enum record_type type)
         record.create.name = slice_from_text("orders");
         record.create.tier = TIER_DEV;
         settings_defaults(TIER_DEV, (uint64_t)1 << 30, record.create.settings);
-        record.create.named = settings_named(HF_LEVEL_NOW);
         for (int i = 0; i < ROLE_COUNT; i++)
             record.create.logins[i] = sample_login(i == 0 ? "p" : "someone-else");
     } else if (type == RECORD_LOGIN_SET) {

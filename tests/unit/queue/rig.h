@@ -26,7 +26,6 @@ struct rig {
     uint64_t index;  /* of the last entry proposed */
     uint64_t now_ms; /* cluster time */
     uint64_t next_id;
-    uint32_t most_level; /* what rig_act() raises it to */
 };
 
 void rig_init(struct rig *rig, uint64_t seed);

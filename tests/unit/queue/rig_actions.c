@@ -1,8 +1,8 @@
 /* Rig: random actions of a leader, in proportions that keep queues small and sessions
  * busy, so that every verb meets every place. */
 #include "queue/access.h"
+#include "queue/format_version.h"
 #include "queue/leased.h"
-#include "queue/level.h"
 #include "queue/sweep.h"
 #include "queue/trail.h"
 #include "rig.h"
@@ -248,7 +248,7 @@ act_reason(struct rig *rig, struct queue *q)
 {
     const struct message *m = pick_message(rig, &q->dead);
     struct record record = {.type = RECORD_REASON, .queue = q->number};
-    if (m == NULL || m->trail == NULL || rig->a->level < HF_LEVEL_LINKS)
+    if (m == NULL || m->trail == NULL)
         return;
     record.reason =
         (struct record_reason){m->id, slice_of("no stock", 1 + rig_random(rig, 8))};
@@ -283,7 +283,7 @@ act_session(struct rig *rig, struct queue *q)
     record.session.capacity = 1 + (uint32_t)rig_random(rig, 5);
     uint64_t choice = rig_random(rig, 5);
     if (choice == 0) {
-        bool is_close = rig->a->level > HF_LEVEL_FIRST && rig_random(rig, 2) == 0;
+        bool is_close = rig_random(rig, 2) == 0;
         record.type = is_close ? RECORD_SESSION_CLOSE : RECORD_SESSION_END;
         struct returning how = rig_returning(rig, q);
         record.session.order = how.order;
@@ -325,8 +325,6 @@ act_admin(struct rig *rig, struct queue *q)
     record.queue = q->number;
     if (record.type == RECORD_LOGIN_SET)
         record.login.login.n = (uint32_t)rig_random(rig, 1000);
-    if (record.type == RECORD_LOGIN_SET && rig->a->level < HF_LEVEL_KEPT_LOGINS)
-        record.login.keep_until_ms = 0;
     if (record.type == RECORD_SETTINGS_SET)
         record.settings.items[0].value = 1024 + rig_random(rig, 1000);
     if (record.type == RECORD_STATS_ROW) {
@@ -362,7 +360,7 @@ act_rare(struct rig *rig, struct queue *q)
     char name[32];
     struct record record = {.type = RECORD_EPOCH, .leader = 1 + rig_random(rig, 3)};
     uint64_t choice = rig_random(rig, 4);
-    if (rig->a->level >= HF_LEVEL_PULL && rig_random(rig, 4) == 0) {
+    if (rig_random(rig, 4) == 0) {
         act_access(rig);
         return;
     }
@@ -374,8 +372,8 @@ act_rare(struct rig *rig, struct queue *q)
         record.queue = q->number;
         rig_do(rig, &record);
     } else if (choice == 2) {
-        record.type = RECORD_LEVEL;
-        record.level = 1 + (uint32_t)rig_random(rig, rig->most_level);
+        record.type = RECORD_FORMAT_VERSION;
+        record.format_version = FORMAT_VERSION_CURRENT;
         rig_do(rig, &record);
     } else {
         rig_do(rig, &record);
@@ -435,7 +433,7 @@ rig_act(struct rig *rig)
         rig_queue(rig, "first", MAX_TASKS);
         return;
     }
-    if (rig->a->level >= HF_LEVEL_PULL && rig_random(rig, 4) == 0) {
+    if (rig_random(rig, 4) == 0) {
         act_pull(rig, q);
         return;
     }
@@ -450,7 +448,7 @@ rig_act(struct rig *rig)
         act_delete(rig, q);
     else if (choice < 172)
         act_dead(rig, q);
-    else if (choice < 174 && rig->a->level >= HF_LEVEL_SWEEPS)
+    else if (choice < 174)
         act_sweep(rig, q);
     else if (choice < 190)
         act_session(rig, q);

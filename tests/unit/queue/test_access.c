@@ -1,8 +1,6 @@
 /* Tests of queue/access.h: keys come, change and go, here and on the other nodes. */
 #include "queue/access.h"
 
-#include "queue/image.h"
-#include "queue/level.h"
 #include "rig.h"
 #include "suites.h"
 
@@ -19,12 +17,10 @@ turn(struct rig *rig, const struct record *record)
 START_TEST(a_key_is_replaced_and_taken_back_whole)
 {
     struct rig rig;
-    struct record record = {.type = RECORD_LEVEL, .level = HF_LEVEL_PULL};
+    struct record record = rig_sample(RECORD_ACCESS_SET);
     rig_init(&rig, 1);
     turn(&rig, &record);
-    record = rig_sample(RECORD_ACCESS_SET);
-    turn(&rig, &record);
-    rig_commit(&rig, 2);
+    rig_commit(&rig, 1);
     uint64_t before = state_digest(rig.a);
     uint64_t version = rig.a->access_version;
     record.access.secrets[0] = slice_from_text("another");
@@ -48,41 +44,12 @@ START_TEST(a_key_is_replaced_and_taken_back_whole)
 }
 END_TEST
 
-/* No image of a lower level has them. */
-START_TEST(an_image_below_the_level_of_keys_is_refused_with_one)
-{
-    for (uint32_t level = HF_LEVEL_PULL - 1; level <= HF_LEVEL_PULL; level++) {
-        struct rig rig;
-        struct record record = {.type = RECORD_LEVEL, .level = level};
-        struct state *loaded = NULL;
-        rig_init(&rig, 2);
-        turn(&rig, &record);
-        record = rig_sample(RECORD_ACCESS_SET);
-        turn(&rig, &record);
-        struct image *image = image_begin(rig.a);
-        image_step(image, 1);
-        struct blob *piece = image_next(image);
-        image_end(image);
-        struct image_loader *l = image_loader_new();
-        enum status wanted = level < HF_LEVEL_PULL ? ST_CORRUPT : ST_OK;
-        ck_assert_int_eq(image_loader_feed(l, blob_slice(piece)), wanted);
-        blob_put(piece);
-        ck_assert_int_eq(image_loader_finish(l, &loaded), wanted);
-        if (wanted == ST_OK)
-            ck_assert_uint_eq(state_digest(loaded), state_digest(rig.a));
-        state_free(loaded);
-        rig_fini(&rig);
-    }
-}
-END_TEST
-
 Suite *
 suite_access(void)
 {
     Suite *suite = suite_create("access");
     TCase *tc = tcase_create("access");
     tcase_add_test(tc, a_key_is_replaced_and_taken_back_whole);
-    tcase_add_test(tc, an_image_below_the_level_of_keys_is_refused_with_one);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -81,41 +81,29 @@ START_TEST(a_session_that_holds_a_message_is_saved_even_over_max_tasks)
 }
 END_TEST
 
-START_TEST(one_that_received_is_saved_while_there_is_room_in_line_order)
+START_TEST(a_session_that_holds_nothing_is_saved_too)
 {
-    uint64_t numbers[3];
-    for (int i = 0; i < 3; i++)
-        numbers[i] = session_that_received()->number;
+    struct session *received = session_that_received();
+    struct session *idle = rig_session(&rig, q, 5);
     epoch(1);
     ck_assert_uint_eq(q->counts.saved_sessions, 2);
-    ck_assert_ptr_nonnull(queue_session_by_number(q, numbers[0]));
-    ck_assert_ptr_nonnull(queue_session_by_number(q, numbers[1]));
-    ck_assert_ptr_null(queue_session_by_number(q, numbers[2]));
+    ck_assert(received->is_saved && idle->is_saved);
 }
 END_TEST
 
-START_TEST(one_that_never_received_ends)
-{
-    uint64_t number = rig_session(&rig, q, 5)->number;
-    epoch(1);
-    ck_assert_ptr_null(queue_session_by_number(q, number));
-    ck_assert_uint_eq(q->line.count, 0);
-}
-END_TEST
-
-START_TEST(messages_of_durability_0_do_not_count_as_held)
+START_TEST(the_leaders_messages_of_durability_0_stay_in_flight)
 {
     for (int i = 0; i < 3; i++)
         session_with(0);
     epoch(1);
-    ck_assert_uint_eq(q->line.count, 2); /* they received, and there was room for two */
+    ck_assert_uint_eq(q->line.count, 3);
     ck_assert_uint_eq(q->counts.messages, 3);
-    ck_assert_uint_eq(q->counts.held, 2);
-    ck_assert_uint_eq(q->waiting.count, 1);
+    ck_assert_uint_eq(q->counts.held, 3);
+    ck_assert_uint_eq(q->waiting.count, 0);
 }
 END_TEST
 
-START_TEST(a_saved_session_has_its_time_start_anew_and_takes_room)
+START_TEST(the_timeout_of_a_saved_session_restarts)
 {
     struct session *x = session_that_received();
     struct record record = {.type = RECORD_SESSION_SAVE, .queue = q->number};
@@ -127,10 +115,10 @@ START_TEST(a_saved_session_has_its_time_start_anew_and_takes_room)
     epoch(1);
     ck_assert_uint_gt(x->saved_ms, saved_ms);
     ck_assert_uint_eq(x->saved_ms, rig.a->stamp_ms);
-    ck_assert_uint_eq(q->counts.saved_sessions, 2);
+    ck_assert_uint_eq(q->counts.saved_sessions, 3);
     epoch(2);
     ck_assert_uint_eq(x->saved_ms, rig.a->stamp_ms);
-    ck_assert_uint_eq(q->counts.saved_sessions, 2);
+    ck_assert_uint_eq(q->counts.saved_sessions, 3);
 }
 END_TEST
 
@@ -223,8 +211,9 @@ START_TEST(an_epoch_is_taken_back)
     rig_begin(&rig);
     struct record record = {.type = RECORD_EPOCH, .leader = 9};
     rig_do(&rig, &record);
-    ck_assert_uint_eq(q->line.count, 1);
+    ck_assert_uint_eq(q->counts.saved_sessions, 2);
     rig_rollback(&rig);
+    ck_assert_uint_eq(q->counts.saved_sessions, 0);
     ck_assert_uint_eq(q->line.count, 2);
     ck_assert_uint_eq(rig.a->epoch_leader, 0);
     ck_assert_uint_eq(state_digest(rig.a), state_digest(rig.b));
@@ -239,10 +228,9 @@ suite_epoch(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, the_leader_and_the_last_stamp_before_it_are_kept);
     tcase_add_test(tc, a_session_that_holds_a_message_is_saved_even_over_max_tasks);
-    tcase_add_test(tc, one_that_received_is_saved_while_there_is_room_in_line_order);
-    tcase_add_test(tc, one_that_never_received_ends);
-    tcase_add_test(tc, messages_of_durability_0_do_not_count_as_held);
-    tcase_add_test(tc, a_saved_session_has_its_time_start_anew_and_takes_room);
+    tcase_add_test(tc, a_session_that_holds_nothing_is_saved_too);
+    tcase_add_test(tc, the_leaders_messages_of_durability_0_stay_in_flight);
+    tcase_add_test(tc, the_timeout_of_a_saved_session_restarts);
     tcase_add_test(tc, a_forgotten_id_is_accepted_again);
     tcase_add_loop_test(
         tc, what_was_passed_on_stays_for_the_next_epoch_when_it_is_ones_own, 0, 2);

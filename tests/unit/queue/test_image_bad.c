@@ -2,8 +2,8 @@
 #include "queue/image.h"
 
 #include "base/mem.h"
+#include "queue/format_version.h"
 #include "queue/image_format.h"
-#include "queue/level.h"
 #include "rig.h"
 #include "suites.h"
 
@@ -13,16 +13,10 @@ static struct bytes image_bytes;
 
 /* A small image with something of every kind. */
 static void
-set_up(uint32_t level)
+setup(void)
 {
     struct rig rig;
-    struct record record = {.type = RECORD_LEVEL, .level = level};
     rig_init(&rig, 31);
-    rig.most_level = level;
-    rig_begin(&rig);
-    rig_do(&rig, &record);
-    rig_end(&rig);
-    rig_commit(&rig, 1);
     for (int i = 0; i < 6; i++) {
         rig_begin(&rig);
         for (int j = 0; j < 25; j++)
@@ -36,7 +30,6 @@ set_up(uint32_t level)
     for (int i = 0; i < 3; i++)
         rig_assign(&rig, rig_publish(&rig, q, 1, "held"), x);
     message_to_dlq(rig.a, rig_publish(&rig, q, 1, "dead"), DEAD_MOVED, rig.now_ms);
-    ck_assert_uint_eq(rig.a->level, level);
     struct image *image = image_begin(rig.a);
     struct blob *piece;
     image_step(image, UINT32_MAX);
@@ -46,18 +39,6 @@ set_up(uint32_t level)
     }
     image_end(image);
     rig_fini(&rig);
-}
-
-static void
-setup(void)
-{
-    set_up(HF_LEVEL_FIRST);
-}
-
-static void
-setup_now(void)
-{
-    set_up(HF_LEVEL_NOW);
 }
 
 static void
@@ -118,7 +99,7 @@ may_load(size_t at)
     size_t frame = IMAGE_HEADER_BYTES;
     while (frame + IMAGE_FRAME_HEAD_BYTES <= image_bytes.size) {
         size_t fields = frame + IMAGE_FRAME_HEAD_BYTES;
-        size_t order = fields + 8u + image_bytes.data[fields + 5] + 8u;
+        size_t order = fields + 6u + image_bytes.data[fields + 5] + 8u;
         if (image_bytes.data[frame] == IMAGE_QUEUE && at >= order && at < order + 8)
             return true;
         if (image_bytes.data[frame] == IMAGE_SESSION && at >= fields + 49 &&
@@ -145,7 +126,7 @@ END_TEST
 
 START_TEST(an_unknown_version_is_refused_as_such)
 {
-    image_bytes.data[IMAGE_MAGIC_BYTES] = IMAGE_VERSION + 1;
+    image_bytes.data[IMAGE_MAGIC_BYTES] = FORMAT_VERSION_CURRENT + 1;
     ck_assert_int_eq(load(slice_of(image_bytes.data, image_bytes.size)), ST_VERSION);
 }
 END_TEST
@@ -204,12 +185,13 @@ START_TEST(a_failed_allocation_is_reported)
 }
 END_TEST
 
-static TCase *
-image_case(const char *name, SFun setup_cb)
+Suite *
+suite_image_bad(void)
 {
-    TCase *tc = tcase_create(name);
+    Suite *suite = suite_create("image_bad");
+    TCase *tc = tcase_create("image_bad");
     tcase_set_timeout(tc, 240);
-    tcase_add_checked_fixture(tc, setup_cb, teardown);
+    tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, the_whole_image_is_fine);
     tcase_add_test(tc, every_truncation_is_corrupt);
     tcase_add_test(tc, bytes_behind_the_trailer_are_corrupt);
@@ -218,14 +200,6 @@ image_case(const char *name, SFun setup_cb)
     tcase_add_test(tc, a_frame_that_comes_twice_is_refused);
     tcase_add_loop_test(tc, rubbish_never_crashes, 0, 3);
     tcase_add_test(tc, a_failed_allocation_is_reported);
-    return tc;
-}
-
-Suite *
-suite_image_bad(void)
-{
-    Suite *suite = suite_create("image_bad");
-    suite_add_tcase(suite, image_case("first_level", setup));
-    suite_add_tcase(suite, image_case("present_level", setup_now));
+    suite_add_tcase(suite, tc);
     return suite;
 }

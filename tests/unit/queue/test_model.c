@@ -132,7 +132,7 @@ step_publish(struct rig *rig, struct model *model, struct queue *q)
         .place = PLACE_WAITING,
         .ready_ms = rig->now_ms + 1000ull * m->fields.delay_secs,
         .order = m->order,
-        .size_bytes = 9u + m->fields.key_size,
+        .size_bytes = 9u + m->fields.key_size + m->fields.attributes_size,
     };
 }
 
@@ -162,6 +162,8 @@ step_leave(struct rig *rig, struct model *model, struct queue *q)
         message_to_dlq(rig->a, real, DEAD_NACK, rig->now_ms);
         m->place = PLACE_DEAD;
     } else if (choice == 1 && m->place != PLACE_WAITING) {
+        if (m->place == PLACE_DEAD)
+            m->deliveries = 0;
         m->order = q->next_order;
         m->ready_ms = rig->now_ms;
         message_release(rig->a, real, m->order, rig->now_ms);
@@ -209,6 +211,12 @@ START_TEST(the_state_agrees_with_a_naive_model)
     rig.a->journal = NULL; /* as on a follower: gone is freed */
     rig_begin(&rig);
     struct queue *q = rig_queue(&rig, "q", 10);
+    /* The rig picks a random key mode, but the model has the order of a plain queue. */
+    struct record plain = {.type = RECORD_SETTINGS_SET, .queue = q->number};
+    plain.settings.count = 1;
+    plain.settings.items[0].id = SETTING_KEY_MODE;
+    plain.settings.items[0].value = KEY_MODE_NONE;
+    rig_do(&rig, &plain);
     for (model.step = 0; model.step < 1500; model.step++) {
         uint64_t choice = rig_random(&rig, 100);
         rig.now_ms += rig_random(&rig, 2);

@@ -59,17 +59,15 @@ END_TEST
 
 /* Reads what is all of the settings of a queue. */
 static enum status
-read_settings(struct slice bytes, uint16_t form, uint64_t *ret_values)
+read_settings(struct slice bytes, uint64_t *ret_values)
 {
-    uint64_t named;
     struct reader r = reader_of(bytes);
-    enum status status = settings_get(&r, form, TIER_DEV, &named, ret_values);
+    enum status status = settings_get(&r, TIER_DEV, ret_values);
     ck_assert(status != ST_OK || reader_done(&r));
     return status;
 }
 
-#define READ(bytes, form)                                                              \
-    read_settings(slice_of(bytes, sizeof(bytes) - 1), form, values)
+#define READ(bytes) read_settings(slice_of(bytes, sizeof(bytes) - 1), values)
 
 /* As they would stand in what a program without the other settings wrote. */
 START_TEST(a_setting_that_is_not_named_has_its_default)
@@ -79,7 +77,7 @@ START_TEST(a_setting_that_is_not_named_has_its_default)
     settings_defaults(TIER_DEV, 0, wanted);
     wanted[SETTING_MAX_WS_MSG_LEN] = 128;
     wanted[SETTING_NO_REPLY_TIMEOUT_SECS] = 5;
-    ck_assert_int_eq(READ("\x00\x80\x01\x03\x05", 0x102), ST_OK);
+    ck_assert_int_eq(READ("\x02\x00\x80\x01\x03\x05"), ST_OK);
     ck_assert_mem_eq(values, wanted, sizeof values);
 }
 END_TEST
@@ -87,13 +85,11 @@ END_TEST
 START_TEST(pairs_that_no_program_of_ours_writes_are_refused)
 {
     uint64_t values[SETTING_COUNT];
-    ck_assert_int_eq(READ("\x3f\x05", 0x101), ST_VERSION); /* a newer one */
-    ck_assert_int_eq(READ("\x03\x05", 0x201), ST_VERSION); /* a newer form */
-    ck_assert_int_eq(READ("\x03\x05\x03\x05", 0x102), ST_CORRUPT);
-    ck_assert_int_eq(READ("\x03\x05\x01\x05", 0x102), ST_CORRUPT);
-    ck_assert_int_eq(READ("\x03\x05", 0x102), ST_CORRUPT);
-    ck_assert_int_eq(READ("", 0x100), ST_CORRUPT);
-    ck_assert_int_eq(READ("\x03\x05", SETTINGS_LISTED), ST_CORRUPT);
+    ck_assert_int_eq(READ("\x01\x3f\x05"), ST_VERSION); /* an unknown id */
+    ck_assert_int_eq(READ("\x02\x03\x05\x03\x05"), ST_CORRUPT);
+    ck_assert_int_eq(READ("\x02\x03\x05\x01\x05"), ST_CORRUPT);
+    ck_assert_int_eq(READ("\x02\x03\x05"), ST_CORRUPT);
+    ck_assert_int_eq(READ(""), ST_CORRUPT);
 }
 END_TEST
 

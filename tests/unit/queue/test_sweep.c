@@ -1,7 +1,6 @@
 /* Tests of queue/sweep.h: one record about many messages. */
 #include "queue/sweep.h"
 
-#include "queue/level.h"
 #include "rig.h"
 #include "suites.h"
 #include "tests/unit/quiet.h"
@@ -17,10 +16,8 @@ static struct message *m[MESSAGES];
 static void
 setup(void)
 {
-    struct record record = {.type = RECORD_LEVEL, .level = HF_LEVEL_SWEEPS};
     rig_init(&rig, 6);
     rig_begin(&rig);
-    rig_do(&rig, &record);
     q = rig_queue(&rig, "q", 10);
     for (int i = 0; i < MESSAGES; i++)
         m[i] = rig_publish(&rig, q, i == 4 ? 0 : 1, "x");

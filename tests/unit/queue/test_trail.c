@@ -2,7 +2,6 @@
 #include "queue/trail.h"
 
 #include "base/mem.h"
-#include "queue/level.h"
 #include "rig.h"
 #include "suites.h"
 
@@ -13,11 +12,9 @@ static uint64_t step_ms; /* a message is held so long */
 static void
 setup(void)
 {
-    struct record record = {.type = RECORD_LEVEL, .level = HF_LEVEL_TRAILS};
     step_ms = 1000;
     rig_init(&rig, 5);
     rig_begin(&rig);
-    rig_do(&rig, &record);
     q = rig_queue(&rig, "q", 10);
     rig_end(&rig);
     rig_commit(&rig, 1);
@@ -138,20 +135,12 @@ START_TEST(a_rollback_takes_events_back_one_by_one)
 }
 END_TEST
 
-START_TEST(nothing_is_noted_at_the_first_level_or_of_durability_0)
+START_TEST(a_message_of_durability_0_has_no_history)
 {
     struct message *m = rig_publish(&rig, q, 0, "x");
     rig_assign(&rig, m, rig_session(&rig, q, 5));
     message_release(rig.a, m, q->next_order, rig.now_ms);
     ck_assert_ptr_null(m->trail);
-    rig.a->level = HF_LEVEL_FIRST;
-    m = rig_publish(&rig, q, 1, "x");
-    rig_assign(&rig, m, rig_session(&rig, q, 5));
-    message_to_dlq(rig.a, m, DEAD_NACK, rig.now_ms);
-    message_release(rig.a, m, q->next_order, rig.now_ms);
-    ck_assert_ptr_null(m->trail);
-    ck_assert_uint_eq(m->deliveries, 1); /* as programs of that level did */
-    rig.a->level = HF_LEVEL_TRAILS;
 }
 END_TEST
 
@@ -184,7 +173,7 @@ suite_trail(void)
     tcase_add_test(tc, why_a_session_ended_is_told_apart);
     tcase_add_test(tc, the_first_and_the_last_events_stay);
     tcase_add_loop_test(tc, a_rollback_takes_events_back_one_by_one, 0, 20);
-    tcase_add_test(tc, nothing_is_noted_at_the_first_level_or_of_durability_0);
+    tcase_add_test(tc, a_message_of_durability_0_has_no_history);
     tcase_add_test(tc, a_restored_trail_takes_the_room_of_its_events);
     suite_add_tcase(suite, tc);
     return suite;

@@ -40,10 +40,10 @@ START_TEST(a_segment_begins_as_in_the_manual)
     struct segment_head back;
     segment_head_put(out, &h);
     check_hex(out, sizeof out,
-              "48 46 53 45 47 4d 4e 54 01 00 00 00 00 00 00 00 "
+              "48 46 53 45 47 4d 4e 54 02 00 00 00 00 00 00 00 "
               "07 00 00 00 00 00 00 00 88 77 66 55 44 33 22 11 "
               "30 31 32 33 34 35 36 37 01 00 00 00 00 00 00 00 "
-              "00 00 00 00 00 00 00 00 00 00 00 00 29 d2 3d b4");
+              "00 00 00 00 00 00 00 00 00 00 00 00 26 b9 62 5d");
     ck_assert_int_eq(segment_head_get(out, &back), ST_OK);
     ck_assert(back.number == 7 && back.salt == h.salt && back.node_id == 1);
     for (size_t i = 0; i < sizeof out; i++) {
@@ -129,9 +129,14 @@ START_TEST(meta_and_boot_come_back_and_are_checked)
     ck_assert_int_eq(disk_boot_get(out, &b2), ST_OK);
     ck_assert(b2.is_clean && !b2.is_crashed && b2.number == 77);
     ck_assert_str_eq(b2.boot_id, "a-b-c");
-    put_u32(out + 8, 2); /* a newer version, with its own good checksum */
+    put_u32(out + 8, DISK_FILE_VERSION + 1); /* with a valid checksum */
     put_u32(out + BOOT_BYTES - 4, crc32c(0, out, BOOT_BYTES - 4));
     ck_assert_int_eq(disk_boot_get(out, &b2), ST_VERSION);
+    ck_assert_ptr_nonnull(strstr(disk_version_error(out), "newer version"));
+    put_u32(out + 8, 1);
+    put_u32(out + BOOT_BYTES - 4, crc32c(0, out, BOOT_BYTES - 4));
+    ck_assert_int_eq(disk_boot_get(out, &b2), ST_VERSION);
+    ck_assert_ptr_nonnull(strstr(disk_version_error(out), "pre-release version"));
 }
 END_TEST
 

@@ -5,7 +5,6 @@
 #include "broker/fanout.h"
 #include "broker/inside.h"
 #include "broker/topics.h"
-#include "queue/level.h"
 #include "replica/archiving.h"
 #include "suites.h"
 #include "tests/unit/archive/memfiles.h"
@@ -78,7 +77,6 @@ start_keeper(struct one *n)
 static void
 setup(void)
 {
-    uint64_t batch = 0;
     three_start(&t);
     memset(workers, 0, sizeof workers);
     may_be_damaged = false;
@@ -86,9 +84,6 @@ setup(void)
         start_keeper(&t.nodes[i]);
     leader = three_leader(&t);
     leaders = &workers[leader->id - 1];
-    ck_assert_int_eq(
-        broker_raise_level(replica_broker(leader->replica), HF_LEVEL_NOW, &batch),
-        ST_OK);
 }
 
 static void

@@ -102,7 +102,7 @@ START_TEST(codes_of_the_core_have_names)
         {FAILURE_NO_QUEUE, "400 {\"__type\":\"com.amazonaws.sqs#QueueDoesNotExist\""},
         {FAILURE_PURGED, "403 {\"__type\":\"com.amazonaws.sqs#PurgeQueueInProgress\""},
         {FAILURE_QUEUE_FULL, "403 {\"__type\":\"com.amazonaws.sqs#RequestThrottled\""},
-        {FAILURE_LEVEL, "400 {\"__type\":\"com.amazonaws.sqs#UnsupportedOperation\""},
+        {FAILURE_PAUSED, "400 {\"__type\":\"com.amazonaws.sqs#UnsupportedOperation\""},
         {FAILURE_NO_ROOM, "503 {\"__type\":\"com.amazonaws.sqs#ServiceUnavailable\""},
     };
     struct rig r;

@@ -1,0 +1,126 @@
+/* Tests of the format version: raising it, and refusing unsupported versions. */
+#include "queue/format_version.h"
+
+#include "queue/image.h"
+#include "queue/image_format.h"
+#include "rig.h"
+#include "suites.h"
+
+static void
+raise_version(struct rig *rig, uint32_t version)
+{
+    struct record record = {.type = RECORD_FORMAT_VERSION, .format_version = version};
+    rig_begin(rig);
+    rig_do(rig, &record);
+    rig_end(rig);
+}
+
+static void
+take_image(struct state *s, struct bytes *out)
+{
+    struct image *image = image_begin(s);
+    struct blob *piece;
+    image_step(image, UINT32_MAX);
+    while ((piece = image_next(image)) != NULL) {
+        bytes_put_slice(out, blob_slice(piece));
+        blob_put(piece);
+    }
+    image_end(image);
+}
+
+static enum status
+load(const struct bytes *image, struct state **ret_state)
+{
+    struct image_loader *l = image_loader_new();
+    enum status st = image_loader_feed(l, slice_of(image->data, image->size));
+    if (st == ST_VERSION)
+        ck_assert_ptr_nonnull(strstr(image_loader_needs(l), "newer version"));
+    return image_loader_finish(l, ret_state);
+}
+
+START_TEST(the_version_never_decreases_and_is_rolled_back_with_its_entry)
+{
+    struct rig rig;
+    rig_init(&rig, 1);
+    ck_assert_uint_eq(rig.a->format_version, FORMAT_VERSION_CURRENT);
+    /* Only one version exists, so the test starts below it. */
+    rig.a->format_version = rig.b->format_version = FORMAT_VERSION_CURRENT - 1;
+    uint64_t before = state_digest(rig.a);
+    raise_version(&rig, FORMAT_VERSION_CURRENT);
+    ck_assert_uint_eq(rig.a->format_version, FORMAT_VERSION_CURRENT);
+    ck_assert_uint_ne(state_digest(rig.a), before);
+    rig_rollback(&rig);
+    ck_assert_uint_eq(rig.a->format_version, FORMAT_VERSION_CURRENT - 1);
+    ck_assert_uint_eq(state_digest(rig.a), before);
+    raise_version(&rig, FORMAT_VERSION_CURRENT);
+    rig_commit(&rig, 1);
+    ck_assert_uint_eq(rig.b->format_version, FORMAT_VERSION_CURRENT);
+    ck_assert_uint_eq(state_digest(rig.a), state_digest(rig.b));
+    rig.a->format_version = FORMAT_VERSION_CURRENT + 1;
+    raise_version(&rig, FORMAT_VERSION_CURRENT);
+    ck_assert_uint_eq(rig.a->format_version, FORMAT_VERSION_CURRENT + 1);
+    rig_fini(&rig);
+}
+END_TEST
+
+START_TEST(a_snapshot_is_loaded_only_if_its_version_is_supported)
+{
+    struct rig rig;
+    struct bytes image = {0};
+    struct state *loaded = NULL;
+    rig_init(&rig, 3);
+    take_image(rig.a, &image);
+    uint8_t *version = image.data + IMAGE_MAGIC_BYTES;
+    ck_assert_uint_eq(get_u16(version), FORMAT_VERSION_CURRENT);
+    ck_assert_int_eq(load(&image, &loaded), ST_OK);
+    ck_assert_uint_eq(loaded->format_version, FORMAT_VERSION_CURRENT);
+    state_free(loaded);
+    put_u16(version, FORMAT_VERSION_CURRENT + 1);
+    ck_assert_int_eq(load(&image, &loaded), ST_VERSION);
+    put_u16(version, 0);
+    ck_assert_int_eq(load(&image, &loaded), ST_CORRUPT);
+    put_u16(version, 1);
+    memcpy(image.data, "HFIMAGE1", IMAGE_MAGIC_BYTES); /* the pre-release magic */
+    ck_assert_int_eq(load(&image, &loaded), ST_CORRUPT);
+    bytes_fini(&image);
+    rig_fini(&rig);
+}
+END_TEST
+
+START_TEST(no_record_is_applied_after_an_unsupported_version)
+{
+    struct state *s = state_new();
+    struct bytes entry = {0};
+    struct record record = {.type = RECORD_FORMAT_VERSION,
+                            .format_version = FORMAT_VERSION_CURRENT + 1};
+    entry_begin(&entry, 1000);
+    entry_add(&entry, &record);
+    record = (struct record){.type = RECORD_EPOCH, .leader = 3};
+    entry_add(&entry, &record);
+    state_apply(s, 1, slice_of(entry.data, entry.size));
+    ck_assert(!state_is_readable(s));
+    ck_assert_uint_eq(s->epoch_leader, 0);
+    ck_assert_uint_eq(s->applied, 0);
+    state_apply(s, 2, slice_of(entry.data, entry.size));
+    ck_assert_uint_eq(s->epoch_leader, 0);
+    char text[FORMAT_VERSION_TEXT_BYTES];
+    format_version_describe_unsupported(40, text);
+    ck_assert_str_eq(text,
+                     "the data has format version 40, but this program supports only "
+                     "versions up to 1: run a newer version of holdfastd on this node");
+    state_free(s);
+    bytes_fini(&entry);
+}
+END_TEST
+
+Suite *
+suite_format_version(void)
+{
+    Suite *suite = suite_create("format_version");
+    TCase *tc = tcase_create("format_version");
+    tcase_add_test(tc, the_version_never_decreases_and_is_rolled_back_with_its_entry);
+    tcase_add_test(tc, a_snapshot_is_loaded_only_if_its_version_is_supported);
+    tcase_add_test(tc, no_record_is_applied_after_an_unsupported_version);
+    suite_add_tcase(suite, tc);
+    return suite;
+}
