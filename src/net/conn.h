@@ -5,8 +5,8 @@
  *   conn_read.c     bytes from the socket; back-pressure
  *   conn_speak.c    the calls to its protocol, and what the protocol may ask of us
  *   conn_write.c    bytes to the socket; what was sent; the end of stream
- *   conn_copy.c, conn_line.c, conn_stranger.c, conn_weight.c   each a part of how
- *                   memory is kept small: see there
+ *   conn_copy.c, conn_line.c, conn_reserve.c, conn_stranger.c, conn_weight.c
+ *                   each a part of how memory is kept small: see there
  *   conn_state.c    states, stopping and dropping: what all the others use
  *
  * What they call of each other is in conn_steps.h; the states and their meaning are in
@@ -48,6 +48,7 @@ struct conn {
     struct list_node in_line;
     struct list_node in_long;
     struct list_node in_copies;
+    struct list_node in_reply_waiters;
     struct worker *worker;
     const struct net_door *door; /* where it came in */
     struct stream stream; /* what its protocol sees; stream.state is NULL until TLS is
@@ -85,6 +86,7 @@ struct conn {
     size_t reserved_bytes; /* for a long message that is not whole */
     size_t wanted_bytes;   /* in line: what there must be room for */
 
+    size_t reserved_reply_bytes; /* in the output budget, for a reply on its way */
     struct backlog backlog;
     size_t grown_bytes; /* of the last delivery, beyond what the broker has charged */
     size_t weight;      /* as counted in the worker's share */

@@ -189,7 +189,7 @@ static void
 end_of_input(struct conn *c, const char *cause)
 {
     if (c->state >= CONN_FLUSH || c->stream.has_said_all ||
-        (c->stream.is_busy && c->is_stalled))
+        ((c->stream.is_busy || c->stream.large_reply_bytes != 0) && c->is_stalled))
         return;
     if (c->is_stalled && c->rest.size > 0 && strcmp(cause, END_OF_STREAM) == 0)
         return; /* it is seen again when the rest is taken */

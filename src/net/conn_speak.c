@@ -32,6 +32,10 @@ act_on(struct conn *c, uint64_t start)
         conn_share_unanswered(c);
     if (s->is_known && c->state == CONN_STRANGER)
         conn_set_state(c, CONN_OPEN);
+    if (s->large_reply_bytes != 0)
+        conn_request_reservation(c);
+    else if (c->reserved_reply_bytes != 0)
+        conn_end_reservation(c);
     if (s->kept_bytes + c->weight > 0)
         conn_weigh(c);
     if (output_end(&s->out) != start)

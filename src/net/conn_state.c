@@ -272,7 +272,7 @@ conn_is_over(struct conn *c)
 bool
 conn_is_drained(const struct conn *c)
 {
-    return !c->stream.is_busy &&
+    return !c->stream.is_busy && c->stream.large_reply_bytes == 0 &&
            c->stream.unanswered_requests <=
                LIMIT_UNANSWERED_REQUESTS / DRAINED_FRACTION &&
            c->stream.unanswered_bytes <= LIMIT_UNANSWERED_BYTES / DRAINED_FRACTION &&
@@ -342,6 +342,7 @@ static void
 forget_input(struct conn *c)
 {
     conn_give_back(c);
+    conn_end_reservation(c);
     if (list_is_linked(&c->in_line))
         list_remove(&c->in_line);
     c->stream.unanswered_bytes = 0;

@@ -81,6 +81,15 @@ void conn_shed(struct worker *w, uint64_t most_bytes);
 /* Reads too slowly; reason for the log, quoted. */
 void conn_drop_slow(struct conn *c, const char *reason);
 
+/* --- conn_reserve.c --- */
+
+/* Adds c to the wait list if it has a large request and its socket accepts output. */
+void conn_request_reservation(struct conn *c);
+/* Sends the waiting requests whose replies fit in the output budget to the core. */
+void conn_grant_reservations(struct worker *w);
+/* Releases the reservation of c, if it has one. Frees a request that still waits. */
+void conn_end_reservation(struct conn *c);
+
 /* --- conn_state.c --- */
 
 void conn_set_state(struct conn *c, enum conn_state state);

@@ -190,6 +190,7 @@ conn_flush(struct conn *c)
     }
     if (c->is_stalled && conn_is_drained(c))
         conn_mark_ready(c);
+    conn_request_reservation(c);
     if ((c->backlog.parcels.first != NULL || c->stream.wants_room) &&
         !conn_is_clogged(c))
         conn_mark_drained(c);

@@ -147,8 +147,10 @@ memory_of(const struct parcel *parcel)
     if (parcel->kind > PARCEL_REFUSED)
         return sizeof(struct delivery) + MALLOC_BYTES; /* the largest of the others */
     const struct request *r = CONTAINER_OF(parcel, const struct request, parcel);
-    return sizeof(*r) + MALLOC_BYTES + r->context_size +
-           r->reply.row_count * sizeof(struct message_view);
+    size_t size = sizeof(*r) + MALLOC_BYTES + r->context_size;
+    if (parcel->kind == PARCEL_ADMIN)
+        size += sizeof(*r->admin) + r->expected_bytes;
+    return size;
 }
 
 /* About how much output it will be; that of a request is in expected_bytes already. */
@@ -206,6 +208,8 @@ forget_bytes(struct conn *c, struct request *r)
     c->stream.unanswered_bytes -= r->charged_bytes;
     r->charged_bytes = 0;
     conn_share_unanswered(c);
+    if (r->expected_bytes >= STREAM_LARGE_REPLY_BYTES)
+        conn_end_reservation(c); /* The backlog counts the reply from here on. */
 }
 
 /* Takes it. */

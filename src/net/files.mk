@@ -6,6 +6,7 @@ src_net_libnet_a_SOURCES = \
 	src/net/conn_copy.c \
 	src/net/conn_line.c \
 	src/net/conn_read.c \
+	src/net/conn_reserve.c \
 	src/net/conn_sniff.c \
 	src/net/conn_speak.c \
 	src/net/conn_state.c \

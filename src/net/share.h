@@ -24,6 +24,9 @@ struct share {
     /* Output that clients do not read (conn_weight.c). */
     uint64_t unread_bytes;
     uint64_t unread_most; /* more, and the largest go */
+    /* Reservations for large replies (conn_reserve.c), which unread_bytes includes. */
+    uint64_t reserved_reply_bytes;
+    struct list reply_waiters;
     /* Connections that wait for room in it, for a copy (conn_copy.c). */
     struct list copies;
     struct conn *copier; /* whose turn it is, or NULL */

@@ -143,6 +143,7 @@ end_turn(struct worker *w)
         conn_shed(w,
                   w->share.unread_most); /* what protocols keep grows by reading too */
     conn_call_line(w);
+    conn_grant_reservations(w);
     reap(w);
     worker_publish_counts(w); /* before the core hears of what was counted */
     if (!w->is_stopping)

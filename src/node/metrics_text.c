@@ -177,8 +177,10 @@ put_memory(struct prom *p, const struct metrics *m)
     prom_single(p, "holdfast_memory_short", PROM_GAUGE,
                 "1 while nearly all of it is in use and messages are refused.",
                 m->is_memory_short);
-    prom_single(p, "holdfast_unread_bytes", PROM_GAUGE,
-                "Memory held for clients that do not read.", m->net.unread_bytes);
+    prom_single(
+        p, "holdfast_unread_bytes", PROM_GAUGE,
+        "Memory held for clients that do not read, or reserved for large replies.",
+        m->net.unread_bytes);
     prom_single(p, "holdfast_unanswered_bytes", PROM_GAUGE,
                 "Memory held by clients' requests until they are answered.",
                 m->net.unanswered_bytes);

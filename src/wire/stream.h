@@ -10,8 +10,11 @@
 #include <assert.h>
 #include <stdatomic.h>
 
-#define STREAM_LONG_BYTES    (3 * OUTPUT_RECORD_BYTES) /* a body that may have to wait */
-#define STREAM_REQUEST_BYTES 256 /* what a request occupies beside its own bytes */
+#define STREAM_LONG_BYTES        (3 * OUTPUT_RECORD_BYTES) /* a body that may have to wait */
+#define STREAM_REQUEST_BYTES     256 /* what a request occupies beside its own bytes */
+/* A reply that is expected to be at least this long needs a reservation in the output
+ * budget before its request is sent: see stream_ask_large(). */
+#define STREAM_LARGE_REPLY_BYTES 256
 
 /* How a connection ends. What is in the output still goes out. */
 enum ending {
@@ -94,6 +97,8 @@ struct stream {
     size_t expected_bytes; /* about how much their replies will be */
     size_t unanswered_end; /* the client has to wait when there are so many of these, */
     size_t coming_end;     /* or of expected and unsent ones together */
+    struct parcel *large_request; /* waits for its reservation; owned; or NULL */
+    size_t large_reply_bytes;     /* nonzero from stream_ask_large() until the reply */
     struct output out;
 };
 
@@ -109,6 +114,7 @@ static inline bool
 stream_may_ask(const struct stream *s)
 {
     return s->ending == ENDING_NONE && !s->has_said_all && !s->is_busy &&
+           s->large_reply_bytes == 0 &&
            s->unanswered_requests < LIMIT_UNANSWERED_REQUESTS &&
            s->unanswered_bytes < s->unanswered_end &&
            output_unsent_bytes(&s->out) + s->expected_bytes < s->coming_end;
@@ -124,6 +130,21 @@ stream_count_reply(struct stream *s, size_t size, size_t expected)
     s->unanswered_requests--;
     s->unanswered_bytes -= size;
     s->expected_bytes -= expected;
+    if (expected >= STREAM_LARGE_REPLY_BYTES)
+        s->large_reply_bytes = 0;
+}
+
+/* Sends a request to the broker as soon as reply_bytes can be reserved in the output
+ * budget (net/conn_reserve.c). Takes ownership of request.
+ *
+ * stream_may_ask() is false until large_reply_bytes is reset. stream_count_reply() does
+ * that for a struct request. For a struct call, the protocol does it in give(). */
+static inline void
+stream_ask_large(struct stream *s, struct parcel *request, size_t reply_bytes)
+{
+    assert(s->large_reply_bytes == 0 && reply_bytes >= STREAM_LARGE_REPLY_BYTES);
+    s->large_request = request;
+    s->large_reply_bytes = reply_bytes;
 }
 
 /* Sends a request, that is no login, to the broker; takes it. size: of what it was made
@@ -136,7 +157,10 @@ stream_ask(struct stream *s, struct request *r, size_t size, uint32_t expected)
     s->unanswered_requests++;
     s->unanswered_bytes += r->charged_bytes;
     s->expected_bytes += expected;
-    mail_chain_add(&s->turn->to_core, &r->parcel.mail);
+    if (expected >= STREAM_LARGE_REPLY_BYTES)
+        stream_ask_large(s, &r->parcel, expected);
+    else
+        mail_chain_add(&s->turn->to_core, &r->parcel.mail);
 }
 
 #endif

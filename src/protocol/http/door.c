@@ -2,7 +2,7 @@
  *
  * While an exchange waits the socket is read on, so that a client that hangs up is seen.
  * The socket is left alone until the answer only when a request has come after it, or
- * when the call is long: its memory has to count, though its client hangs up. */
+ * when the call or its reply is long: its memory has to count, though its client hangs up. */
 #include "protocol/http/door.h"
 
 #include "base/mem.h"
@@ -116,12 +116,38 @@ close_state(struct stream *s)
     put_parcels(s->tools);
 }
 
+/* Estimates the size of a large reply in bytes, or returns 0 for any other reply.
+ *
+ * A receive reserves nothing, because thousands of long polls may wait at once. Its reply
+ * only refers to the bodies, until the connection converts them to output. */
+static size_t
+large_reply_bytes(const struct parcel *parcel)
+{
+    if (parcel->kind != PARCEL_CALL)
+        return 0;
+    const struct call *call = CONTAINER_OF(parcel, const struct call, parcel);
+    if (call->verb == CALL_QUEUE_LIST || call->verb == CALL_QUEUE_SOURCES)
+        return sizeof(*call) + (size_t)call->count * (1 + CALL_NAME_BYTES);
+    return call->verb == CALL_PEEK ? LIMIT_RECEIVE_BYTES : 0;
+}
+
 static size_t
 take(struct stream *s, uint8_t *data, size_t size)
 {
     struct access_keys *keys;
+    struct mail_chain asked = {NULL, NULL};
     struct http_io io = begin(s, &keys);
+    io.to_core = &asked;
     size_t used = http_conn_take(s->state, slice_of(data, size), &io);
+    if (asked.first != NULL) {
+        assert(asked.first == asked.last); /* The connection now waits for the reply. */
+        struct parcel *request = CONTAINER_OF(asked.first, struct parcel, mail);
+        size_t reply_bytes = large_reply_bytes(request);
+        if (reply_bytes > 0)
+            stream_ask_large(s, request, reply_bytes);
+        else
+            mail_chain_add(to_core(s), &request->mail);
+    }
     finish(s, keys, used < size);
     return used;
 }
@@ -131,6 +157,8 @@ give(struct stream *s, struct parcel *parcel)
 {
     struct access_keys *keys;
     struct http_io io = begin(s, &keys);
+    if (parcel->kind == PARCEL_CALL)
+        s->large_reply_bytes = 0;
     http_conn_deliver(s->state, parcel, &io);
     finish(s, keys, false);
 }

@@ -15,13 +15,12 @@
 
 #define PING_IDLE_MS 30000 /* keeps proxies and address translators open */
 #define REPLY_SMALL  128
-#define REPLY_ROW    96    /* of a list */
-#define REPLY_DAY    32768 /* of history */
+#define REPLY_PAGE   4096  /* the settings, or the history of one message */
+#define REPLY_DAY    65536 /* the statistics of one day */
 
 /* --- Requests --- */
 
-/* About how long the reply will be. A client that asks for much at once, and reads, is
- * to be held back, not dropped for what it has asked for. */
+/* Estimates the memory that the reply occupies on its way to the client, in bytes. */
 static uint32_t
 expected_reply(const struct stream *s, const struct request *r)
 {
@@ -31,14 +30,19 @@ expected_reply(const struct stream *s, const struct request *r)
     case ADMIN_GETMSGS:
     case ADMIN_GETDLQMSGS:
         return REPLY_SMALL +
-               r->admin->count *
-                   (REPLY_ROW + (r->admin->is_detailed ? LIMIT_REASON_BYTES : 0u));
+               r->admin->count * ((uint32_t)sizeof(struct message_view) +
+                                  (r->admin->is_detailed ? LIMIT_REASON_BYTES : 0u));
     case ADMIN_GETMSG:
     case ADMIN_GETDLQMSG:
-        return REPLY_SMALL + stream_max_message_bytes(s);
+        /* The message may have come by another protocol, or under an earlier limit. */
+        return LIMIT_RECEIVE_BYTES + stream_max_message_bytes(s);
+    case ADMIN_REMOTE:
+        return r->expected_bytes != 0 ? r->expected_bytes : REPLY_SMALL;
+    case ADMIN_GETCFG:
+    case ADMIN_HISTORY:
+        return REPLY_PAGE;
     case ADMIN_GETSTATS:
     case ADMIN_GETUSAGE:
-    case ADMIN_REMOTE:
         return REPLY_DAY;
     case ADMIN_AUDIT:
     case ADMIN_NOTICES:
@@ -48,11 +52,9 @@ expected_reply(const struct stream *s, const struct request *r)
     case ADMIN_DELMSG:
     case ADMIN_MOVETODLQ:
     case ADMIN_DELDLQMSG:
-    case ADMIN_GETCFG:
     case ADMIN_SETCFG:
     case ADMIN_REDRIVE:
     case ADMIN_PURGE:
-    case ADMIN_HISTORY:
         break;
     }
     return REPLY_SMALL;
@@ -95,7 +97,8 @@ on_request(struct stream *s, const struct ws_event *e)
         s->has_said_all = true;
     /* The broker keeps replies in order, and this one is not the broker's. */
     s->is_busy = request_is_remote(r);
-    stream_ask(s, r, e->payload.size, expected_reply(s, r));
+    size_t fields_bytes = r->parcel.kind == PARCEL_ADMIN ? sizeof(*r->admin) : 0;
+    stream_ask(s, r, e->payload.size + fields_bytes, expected_reply(s, r));
 }
 
 /* --- Frames --- */

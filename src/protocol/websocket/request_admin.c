@@ -4,10 +4,11 @@
 
 #include <string.h>
 
-#define SUBSCRIBE_LEAST 30
-#define SUBSCRIBE_MOST  900
-#define YEAR_LEAST      1970
-#define YEAR_MOST       9999
+#define SUBSCRIBE_LEAST   30
+#define SUBSCRIBE_MOST    900
+#define YEAR_LEAST        1970
+#define YEAR_MOST         9999
+#define QUERY_REPLY_BYTES (1u << 20) /* an estimate for a long list or message */
 
 /* Fills r->admin and adds what is wrong to *code. False: out of memory. */
 typedef bool
@@ -250,6 +251,22 @@ find_command(struct request_parser *p)
     return has_two_words ? ADMIN_REMOTE : COMMAND_COUNT;
 }
 
+/* Returns true if the two-word command is a query. Only queries have large replies.
+ * Other commands, such as "dlq redrive", can run for hours and must not hold a
+ * reservation in the output budget. */
+static bool
+is_query(struct request_parser *p)
+{
+    static const char *const verbs[] = {" list", " show", " inspect", " search"};
+    struct slice name;
+    if (!field_text(p, json_find(&p->object, "cmd"), COMMAND_NAME_MAX, &name))
+        return false;
+    for (size_t i = 0; i < sizeof(verbs) / sizeof(verbs[0]); i++)
+        if (memmem(name.data, name.size, verbs[i], strlen(verbs[i])) != NULL)
+            return true;
+    return false;
+}
+
 /* False: out of memory. */
 static bool
 keep_whole(struct request *r, struct slice payload)
@@ -284,6 +301,8 @@ parse_command(struct request_parser *p,
         return NULL;
     }
     r->code = code;
+    if (command == ADMIN_REMOTE && is_query(p))
+        r->expected_bytes = QUERY_REPLY_BYTES;
     return r;
 }
 

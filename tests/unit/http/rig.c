@@ -20,7 +20,9 @@ ask(struct http_exchange *x)
     ck_assert_ptr_nonnull(x->tools);
     if (has_begin(r->path, "/call")) {
         bytes_put_slice(&x->notes, r->body);
-        return call_new(CALL_PEEK, x->conn, slice_of("q", 1), 1);
+        bool is_peek = has_begin(r->path, "/call/peek");
+        return call_new(is_peek ? CALL_PEEK : CALL_DELETE, x->conn, slice_of("q", 1),
+                        1);
     }
     x->response.status = 200;
     bytes_put_text(&x->response.headers, "X-Door: yes\r\n");

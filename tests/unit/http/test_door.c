@@ -110,6 +110,22 @@ START_TEST(the_socket_rests_while_a_request_waits_behind_another)
 }
 END_TEST
 
+START_TEST(a_call_with_a_large_reply_waits_for_a_reservation)
+{
+    struct world w;
+    world_init(&w);
+    take(&w, "GET /call/peek HTTP/1.1\r\nHost: h\r\n\r\n");
+    ck_assert_ptr_null(take_parcel(&w));
+    ck_assert_uint_eq(w.stream.large_reply_bytes, LIMIT_RECEIVE_BYTES);
+    ck_assert(!stream_may_ask(&w.stream));
+    struct parcel *request = w.stream.large_request;
+    w.stream.large_request = NULL;
+    w.protocol->give(&w.stream, request);
+    ck_assert(has_written(&w, "204 No Content") && stream_may_ask(&w.stream));
+    world_fini(&w);
+}
+END_TEST
+
 START_TEST(a_node_that_stops_tells_who_waits)
 {
     struct world w;
@@ -199,6 +215,7 @@ suite_door(void)
         a_client_is_known_by_its_first_call,
         the_socket_rests_while_a_request_waits_behind_another,
         a_node_that_stops_tells_who_waits,
+        a_call_with_a_large_reply_waits_for_a_reservation,
         a_request_that_stops_half_way_ends_in_time,
         a_long_request_counts_from_its_head_to_its_answer,
         a_stranger_is_answered_only_so_many_times,

@@ -112,10 +112,10 @@ START_TEST(long_replies_to_come_hold_back_more_requests)
     rig_hold(&rig);
     for (int i = 0; i < 20; i++)
         ck_assert(client_send_text(&client, list));
-    rig_await_held(&rig, 4); /* more than 512 KiB */
+    rig_await_held(&rig, 1);
     for (int i = 0; i < 50; i++)
         test_nap();
-    ck_assert_uint_eq(rig_read(&rig, &rig.held_count), 4);
+    ck_assert_uint_eq(rig_read(&rig, &rig.held_count), 1);
     rig_release(&rig);
     for (int i = 0; i < 20; i++)
         client_expect(&client, LOGIN_OK);

@@ -461,6 +461,78 @@ START_TEST(conversions_wait_for_room_and_who_does_not_read_gives_way)
 }
 END_TEST
 
+#define LONGEST_LIST "{\"cmd\":\"getmsgs\",\"after\":\"\",\"count\":1600}"
+
+/* Logs in as an administrator and sends the request. */
+static void
+send_as_admin(struct client *c, const char *request)
+{
+    client_login(c, rig.port, "admin");
+    ck_assert(client_send_text(c, request));
+}
+
+/* Returns when the thread has read all earlier requests of other connections. */
+static void
+wait_until_read(struct client *c, uint64_t held_count)
+{
+    send_as_admin(c, "{\"cmd\":\"getlivestats\"}");
+    rig_await_held(&rig, held_count);
+}
+
+START_TEST(large_replies_wait_for_the_output_budget)
+{
+    struct client admins[6];
+    open_with((struct net_memory){.unread_bytes = MIB}); /* for one list at a time */
+    rig_hold(&rig);
+    for (int i = 0; i < 5; i++)
+        send_as_admin(&admins[i], LONGEST_LIST);
+    wait_until_read(&admins[5], 2); /* A small reply needs no reservation. */
+    ck_assert_uint_eq(rig_read(&rig, &rig.requests), 2);
+    ck_assert_uint_gt(rig_counts(&rig).unread_bytes,
+                      1600 * sizeof(struct message_view));
+    rig_release(&rig);
+    for (int i = 0; i < 6; i++) {
+        client_expect(&admins[i], LOGIN_OK);
+        client_free(&admins[i]);
+    }
+    close_all();
+}
+END_TEST
+
+START_TEST(a_disconnect_does_not_free_a_reservation)
+{
+    struct client admin;
+    open_with((struct net_memory){.unread_bytes = MIB});
+    rig_hold(&rig);
+    for (int i = 0; i < 5; i++) {
+        send_as_admin(&admin, LONGEST_LIST);
+        client_free(&admin);
+    }
+    wait_until_read(&admin, 2);
+    ck_assert_uint_eq(rig_read(&rig, &rig.requests), 2);
+    rig_release(&rig);
+    rig_await_requests(&rig, 6);
+    client_free(&admin);
+    close_all();
+}
+END_TEST
+
+START_TEST(only_queries_among_the_two_word_commands_reserve_output)
+{
+    struct client admins[5];
+    open_with((struct net_memory){.unread_bytes = MIB});
+    rig_hold(&rig);
+    for (int i = 0; i < 4; i++)
+        send_as_admin(&admins[i], i < 2 ? "{\"cmd\":\"subscription list\"}"
+                                        : "{\"cmd\":\"dlq redrive\"}");
+    wait_until_read(&admins[4], 4);
+    ck_assert_uint_eq(rig_read(&rig, &rig.requests), 4);
+    rig_close(&rig); /* One request still waits for its reservation. */
+    for (int i = 0; i < 5; i++)
+        client_free(&admins[i]);
+}
+END_TEST
+
 Suite *
 suite_unread(void)
 {
@@ -480,6 +552,9 @@ suite_unread(void)
                    a_long_message_waits_for_answers_and_not_for_an_end_of_small_ones);
     tcase_add_test(t, who_does_not_read_its_answers_keeps_nobody_from_asking);
     tcase_add_test(t, answers_that_nobody_reads_count_as_unread);
+    tcase_add_test(t, large_replies_wait_for_the_output_budget);
+    tcase_add_test(t, a_disconnect_does_not_free_a_reservation);
+    tcase_add_test(t, only_queries_among_the_two_word_commands_reserve_output);
     tcase_add_test(t, a_stranger_may_not_hold_much);
     tcase_add_test(t, a_login_that_brings_too_much_hears_so);
     tcase_add_test(t, an_address_has_no_more_than_what_is_free);

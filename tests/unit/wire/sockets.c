@@ -89,6 +89,9 @@ sockets_take(struct sockets *s, struct slice data)
     size_t used = 1;
     while (used > 0 && s->rest.size > 0 && stream_may_ask(&s->stream)) {
         used = s->protocol->take(&s->stream, s->rest.data, s->rest.size);
+        if (s->stream.large_request != NULL) /* The output budget is never used up. */
+            mail_chain_add(&s->turn.to_core, &s->stream.large_request->mail);
+        s->stream.large_request = NULL;
         memmove(s->rest.data, s->rest.data + used, s->rest.size - used);
         s->rest.size -= used;
     }

@@ -1,0 +1,66 @@
+/* Connection: reservations in the output budget for large replies.
+ *
+ * A request of a few bytes can cause a reply of a megabyte. On its way the reply waits in
+ * the broker's outbox, a gateway channel and a mailbox, and none of these can refuse it.
+ * So its size is reserved in the thread's output budget (conn_weight.c) before the
+ * request leaves. The reservation ends when the reply has arrived. From then on the reply
+ * counts as the connection's pending output, as a delivery does.
+ *
+ * A connection has at most one such request. It is not read from meanwhile, so a client
+ * cannot free its reservation by disconnecting. A connection whose socket is full gets no
+ * reservation. The others are served in order of arrival.
+ *
+ * Reservations take at most a fixed part of the budget, and only the core has to act for
+ * them to end. Clients that do not read therefore never delay a request. */
+#include "net/conn_steps.h"
+
+#define BUDGET_DIVISOR 8 /* Reservations take at most an eighth of the budget. */
+
+void
+conn_request_reservation(struct conn *c)
+{
+    if (c->stream.large_request != NULL && !list_is_linked(&c->in_reply_waiters) &&
+        !conn_is_clogged(c))
+        list_push_back(&c->worker->share.reply_waiters, &c->in_reply_waiters);
+}
+
+/* A single reply always fits, so that a small budget cannot block it forever. */
+static bool
+can_reserve(const struct share *s, size_t size_bytes)
+{
+    return s->reserved_reply_bytes == 0 ||
+           s->reserved_reply_bytes + size_bytes <= s->unread_most / BUDGET_DIVISOR;
+}
+
+void
+conn_grant_reservations(struct worker *w)
+{
+    struct share *s = &w->share;
+    LIST_FOREACH_SAFE (node, &s->reply_waiters) {
+        struct conn *c = CONTAINER_OF(node, struct conn, in_reply_waiters);
+        if (!can_reserve(s, c->stream.large_reply_bytes))
+            return;
+        list_remove(node);
+        if (conn_is_clogged(c))
+            continue; /* conn_flush() adds it again. */
+        c->reserved_reply_bytes = c->stream.large_reply_bytes;
+        s->reserved_reply_bytes += c->reserved_reply_bytes;
+        s->unread_bytes += c->reserved_reply_bytes;
+        worker_send(w, c->stream.large_request);
+        c->stream.large_request = NULL;
+    }
+}
+
+void
+conn_end_reservation(struct conn *c)
+{
+    struct share *s = &c->worker->share;
+    s->reserved_reply_bytes -= c->reserved_reply_bytes;
+    s->unread_bytes -= c->reserved_reply_bytes;
+    c->reserved_reply_bytes = 0;
+    if (list_is_linked(&c->in_reply_waiters))
+        list_remove(&c->in_reply_waiters);
+    if (c->stream.large_request != NULL)
+        parcel_free(c->stream.large_request);
+    c->stream.large_request = NULL;
+}

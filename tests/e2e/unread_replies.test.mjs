@@ -1,0 +1,52 @@
+// Clients that request large replies and do not read them cannot exhaust the memory of a node, or block other clients.
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import { Cluster } from "./lib.mjs";
+import { watchGrowth } from "./usage.mjs";
+
+const CONNECTIONS = 200;
+const REQUESTS = 20; // per connection; their replies exceed the socket buffers
+const ROWS = 1600;
+const LIST = { cmd: "getmsgs", after: "", count: ROWS };
+const GROWTH_MAX_MIB = 256;
+
+let cluster;
+before(async () => {
+  // AddressSanitizer would otherwise retain 256 MiB of freed memory.
+  process.env.ASAN_OPTIONS = `${process.env.ASAN_OPTIONS ?? ""}:quarantine_size_mb=8`;
+  cluster = await Cluster.up();
+  const publisher = await cluster.publisher();
+  for (let i = 0; i < ROWS; i++) publisher.send({ body: `message ${i}`, durability: 1 });
+  for (let i = 0; i < ROWS; i++) assert.equal((await publisher.reply()).status, "Success.");
+  await publisher.drop();
+}, { timeout: 60000 });
+after(() => cluster?.down());
+
+const rowCount = (reply) => reply.csv.trimEnd().split("\n").length;
+
+for (const role of ["leader", "follower"]) {
+  test(`unread message lists at a ${role} stay within the output budget`, async (t) => {
+    const leader = await cluster.waitLeader();
+    const options = { node: role === "leader" ? leader - 1 : leader % 3, socket: { perMessageDeflate: false } };
+    const clients = [];
+    t.after(() => clients.forEach((client) => client.drop()));
+    clients.push(await cluster.admin(options)); // Later logins find the password in the cache.
+    while (clients.length <= CONNECTIONS) clients.push(...await Promise.all(Array.from({ length: 20 }, () => cluster.admin(options))));
+    const [reader, ...stalled] = clients;
+    const growths = cluster.pids().map(watchGrowth);
+    for (const client of stalled) {
+      client.socket.pause();
+      for (let i = 0; i < REQUESTS; i++) client.send(LIST);
+    }
+
+    for (let i = 0; i < REQUESTS; i++) reader.send(LIST);
+    for (let i = 0; i < REQUESTS; i++) assert.equal(rowCount(await reader.reply()), ROWS);
+    const grownMiB = growths.map((growth) => Math.round(growth() / 1024));
+    t.diagnostic(`the nodes grew by ${grownMiB.join(", ")} MiB`);
+    assert.ok(Math.max(...grownMiB) < GROWTH_MAX_MIB, `the nodes grew by ${grownMiB.join(", ")} MiB`);
+
+    // A client that starts to read late still receives every reply.
+    stalled[0].socket.resume();
+    for (let i = 0; i < REQUESTS; i++) assert.equal(rowCount(await stalled[0].reply()), ROWS);
+  });
+}
