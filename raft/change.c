@@ -24,11 +24,13 @@ is_with_us(const struct rlog_status *leader, uint64_t now_index, uint64_t id)
     return p != NULL && p->is_connected && p->match_index >= now_index;
 }
 
-/* SETTLED: would next have a majority of its voters with us? */
+/* SETTLED: returns true if a majority of the voters in next is connected and has the
+ * current configuration. The node absent_id counts as disconnected (0 for none). */
 static bool
 can_go_on(const struct rlog_status *leader,
           uint64_t now_index,
-          const struct rlog_members *next)
+          const struct rlog_members *next,
+          uint64_t absent_id)
 {
     uint32_t voters = 0;
     uint32_t with_us = 0;
@@ -36,7 +38,8 @@ can_go_on(const struct rlog_status *leader,
         if (!next->members[i].is_voter)
             continue;
         voters++;
-        with_us += is_with_us(leader, now_index, next->members[i].id);
+        with_us += next->members[i].id != absent_id &&
+                   is_with_us(leader, now_index, next->members[i].id);
     }
     return with_us > voters / 2;
 }
@@ -110,7 +113,26 @@ promote(const struct rlog_status *leader,
         p->match_index + RLOG_CHANGE_NEAR < leader->last_index || p->is_gated)
         return RLOG_CHANGE_CATCHING;
     member->is_voter = true;
-    return can_go_on(leader, now_index, next) ? RLOG_CHANGE_STEP : RLOG_CHANGE_TOO_FEW;
+    return can_go_on(leader, now_index, next, 0) ? RLOG_CHANGE_STEP
+                                                 : RLOG_CHANGE_TOO_FEW;
+}
+
+/* The other nodes drop their connections to the member, and the new address may be
+ * wrong. They must therefore be a quorum without it, or they could never commit the
+ * correction. A sole voter needs no connection to commit. */
+static enum rlog_change_state
+change_address(const struct rlog_status *leader,
+               uint64_t now_index,
+               const char *address,
+               struct rlog_member *member,
+               struct rlog_members *next)
+{
+    if (!set_address(member, address) || rlog_members_check(next) != ST_OK)
+        return RLOG_CHANGE_IMPOSSIBLE;
+    if (rlog_members_voters(next) > 1 &&
+        !can_go_on(leader, now_index, next, member->id))
+        return RLOG_CHANGE_TOO_FEW;
+    return RLOG_CHANGE_STEP;
 }
 
 static enum rlog_change_state
@@ -123,8 +145,7 @@ bring_in(const struct rlog_status *leader,
     if (member == NULL)
         return add_standby(change, next);
     if (change->address != NULL && strcmp(member->address, change->address) != 0)
-        return set_address(member, change->address) ? RLOG_CHANGE_STEP
-                                                    : RLOG_CHANGE_IMPOSSIBLE;
+        return change_address(leader, now_index, change->address, member, next);
     if (member->is_voter || change->wish == RLOG_WISH_STANDBY)
         return RLOG_CHANGE_DONE;
     return promote(leader, now_index, member, next);
@@ -151,7 +172,8 @@ take_out(const struct rlog_status *leader,
         member->is_voter = false; /* it is to know that it has no vote */
     else
         drop(next, change->id);
-    return can_go_on(leader, now_index, next) ? RLOG_CHANGE_STEP : RLOG_CHANGE_TOO_FEW;
+    return can_go_on(leader, now_index, next, 0) ? RLOG_CHANGE_STEP
+                                                 : RLOG_CHANGE_TOO_FEW;
 }
 
 enum rlog_change_state

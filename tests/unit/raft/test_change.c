@@ -164,6 +164,24 @@ START_TEST(addresses_are_checked_and_can_be_changed)
 }
 END_TEST
 
+START_TEST(an_address_changes_only_if_the_other_voters_are_a_quorum)
+{
+    leader.peers[1].is_connected = false;
+    ck_assert_int_eq(step(RLOG_WISH_VOTER, 1, "moved:1"), RLOG_CHANGE_TOO_FEW);
+    ck_assert_int_eq(step(RLOG_WISH_VOTER, 2, "moved:1"), RLOG_CHANGE_TOO_FEW);
+    ck_assert_int_eq(step(RLOG_WISH_STANDBY, 2, "moved:1"), RLOG_CHANGE_TOO_FEW);
+    ck_assert_int_eq(step(RLOG_WISH_VOTER, 3, "moved:1"), RLOG_CHANGE_STEP);
+}
+END_TEST
+
+START_TEST(the_only_voter_can_change_its_address)
+{
+    rig_members(1, &now);
+    leader.peer_count = 0;
+    ck_assert_int_eq(step(RLOG_WISH_VOTER, 1, "moved:1"), RLOG_CHANGE_STEP);
+}
+END_TEST
+
 START_TEST(there_are_so_many_places_and_no_more)
 {
     rig_members(RLOG_MEMBERS_MAX, &now);
@@ -235,6 +253,8 @@ suite_change(void)
     tcase_add_test(steps, who_leads_hands_over_first_and_the_last_voter_stays);
     tcase_add_test(steps, a_node_that_is_needed_stays_while_it_is_up);
     tcase_add_test(steps, addresses_are_checked_and_can_be_changed);
+    tcase_add_test(steps, an_address_changes_only_if_the_other_voters_are_a_quorum);
+    tcase_add_test(steps, the_only_voter_can_change_its_address);
     tcase_add_test(steps, there_are_so_many_places_and_no_more);
     tcase_add_test(directory, a_directory_to_join_with_is_empty_and_made_once);
     tcase_add_test(directory,
