@@ -62,10 +62,15 @@ update_serving(struct node *n)
     net_set_serving(n->net, n->accepts_clients);
 }
 
+/* Sends the reply to a WebSocket client's admin command, and takes ownership of it. A
+ * command that runs on a worker thread can end after node_close() has freed the replica. */
 static void
 send_answer_cb(struct node *n, struct parcel *parcel)
 {
-    replica_answer(n->replica, parcel);
+    if (n->replica == NULL)
+        parcel_free(parcel);
+    else
+        replica_answer(n->replica, parcel);
 }
 
 /* True: a command has run, whose decisions wait for the next turn. */

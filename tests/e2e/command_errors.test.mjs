@@ -1,10 +1,12 @@
 // Admin commands that name something missing or incomplete get a reply and leave the node running.
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import net from "node:net";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster, printed, until } from "./lib.mjs";
+import { Cluster, printed, program, until } from "./lib.mjs";
 
 // A failed command is freed at once. With these settings glibc overwrites freed memory, so the node
 // crashes on a use after free even when it was built without AddressSanitizer.
@@ -71,4 +73,22 @@ test("every command survives names and ids that do not exist", async () => {
     for (const value of ["no-such-name", "0190b6f0-0000-7000-8000-000000000000", "99999"])
       for (const argv of argumentLists(usage, value)) await send(argv);
   assert.equal((await send(["subscription", "pause", "no-such-name"])).exit, 4);
+});
+
+test("a node exits cleanly while a command from a WebSocket client is hashing passwords", async (t) => {
+  const { id, secret } = cluster.ctl(1, "key", "create", "creator", "--allow", "*:admin");
+  await cluster.command("stop", "1");
+  // With one worker thread the commands finish one after the other, so some of them outlast the node's shutdown.
+  const env = { ...process.env, UV_THREADPOOL_SIZE: "1" };
+  const node = spawn(program("server", "holdfastd"), ["--config", join(cluster.dir, "node1/holdfast.conf")], { env, stdio: "ignore" });
+  const exited = once(node, "exit");
+  t.after(() => node.kill("SIGKILL"));
+  const admins = [];
+  while (admins.length < 3) admins.push(await until(() => cluster.admin({ username: id, password: secret })));
+
+  const first = await Promise.any(admins.map((admin, i) => admin.ask({ cmd: "topic create", name: `late-${i}` })));
+  assert.equal(first.status, "Success.");
+  for (const admin of admins) admin.drop();
+  node.kill("SIGTERM");
+  assert.deepEqual(await exited, [0, null]);
 });
