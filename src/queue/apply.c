@@ -420,7 +420,6 @@ state_apply(struct state *s, uint64_t index, struct slice entry)
            "a record is of a kind that only a newer version of the program knows");
     assert(status == ST_NOTFOUND && "a record of a committed entry cannot be read");
     s->applying.index = 0;
-    s->behind_secs = reader.behind_secs;
     advance(s, index, reader.stamp_ms);
 }
 

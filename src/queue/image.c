@@ -241,7 +241,7 @@ write_header(struct image *image, const struct state *s)
     struct bytes *b = &image->scratch;
     bytes_put(b, IMAGE_MAGIC, IMAGE_MAGIC_BYTES);
     bytes_put_u16(b, (uint16_t)s->format_version);
-    bytes_put_u16(b, s->behind_secs);
+    bytes_put_u16(b, 0);
     bytes_put_u32(b, s->next_queue);
     bytes_put_u64(b, s->applied);
     bytes_put_u64(b, s->stamp_ms);

@@ -78,7 +78,7 @@ load_header(struct image_loader *l, struct slice unit)
     struct reader r = reader_of(unit);
     struct slice magic = read_slice(&r, IMAGE_MAGIC_BYTES);
     uint16_t version = read_u16(&r);
-    uint16_t behind_secs = read_u16(&r);
+    uint16_t reserved = read_u16(&r);
     if (r.bad || memcmp(magic.data, IMAGE_MAGIC, IMAGE_MAGIC_BYTES) != 0)
         return ST_CORRUPT;
     if (version < FORMAT_VERSION_FIRST)
@@ -88,14 +88,13 @@ load_header(struct image_loader *l, struct slice unit)
         return ST_VERSION;
     }
     s->format_version = version;
-    s->behind_secs = behind_secs;
     s->next_queue = read_u32(&r);
     s->applied = read_u64(&r);
     s->stamp_ms = read_u64(&r);
     s->epoch_leader = read_u64(&r);
     s->epoch_floor_ms = read_u64(&r);
-    if (!reader_done(&r) || s->next_queue == 0 || s->stamp_ms >= RECORD_TIME_LIMIT ||
-        s->epoch_floor_ms > s->stamp_ms)
+    if (!reader_done(&r) || reserved != 0 || s->next_queue == 0 ||
+        s->stamp_ms >= RECORD_TIME_LIMIT || s->epoch_floor_ms > s->stamp_ms)
         return ST_CORRUPT;
     l->has_header = true;
     return ST_OK;

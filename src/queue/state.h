@@ -77,7 +77,6 @@ struct state {
     uint64_t access_version;    /* the same for access keys */
     uint64_t applied;      /* log index of the last entry applied (leader: proposed) */
     uint64_t stamp_ms;     /* stamp of that entry */
-    uint16_t behind_secs;  /* how far it was behind the wall clocks (record.h) */
     uint64_t epoch_leader; /* node id of the last EPOCH, 0 = none yet */
     uint64_t epoch_floor_ms; /* stamp of the last entry before the last EPOCH */
     struct journal *journal; /* leader only, else NULL */

@@ -85,10 +85,8 @@ check_decoding(struct slice entry)
     bool can_encode =
         !entry_has_skipped(entry); /* A skipped record decodes as a NOOP. */
     enum status status = entry_open(&reader, entry);
-    if (status == ST_OK) {
+    if (status == ST_OK)
         entry_begin(&again, reader.stamp_ms);
-        entry_set_behind(&again, reader.behind_secs);
-    }
     if (status == ST_OK && reader.is_sync)
         entry_set_sync(&again);
     while (status == ST_OK && (status = entry_next(&reader, &record)) == ST_OK) {
