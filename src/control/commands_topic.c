@@ -177,9 +177,10 @@ command_refuse_range(struct command *command,
                      uint64_t to_ms)
 {
     char from[COMMAND_TIME_BYTES], since[COMMAND_TIME_BYTES], now[COMMAND_TIME_BYTES];
-    const char *wrong = from_ms > now_ms(command)        ? "in the future"
-                        : to_ms != 0 && to_ms <= from_ms ? "not before its end"
-                                                         : "before the archive";
+    const char *wrong = from_ms > now_ms(command)       ? "in the future"
+                        : to_ms != 0 && to_ms < from_ms ? "after its end"
+                        : to_ms == from_ms              ? "also its end"
+                                                        : "before the archive";
     command_time(from_ms, from);
     command_time(topic->topic->since_ms, since);
     command_time(now_ms(command), now);
