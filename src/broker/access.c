@@ -3,6 +3,7 @@
 
 #include "broker/inside.h"
 #include "broker/operate.h"
+#include "queue/record_check.h"
 #include "queue/subscription.h"
 
 #include <string.h>
@@ -78,6 +79,8 @@ broker_set_access(struct broker *b,
     record.type = RECORD_ACCESS_SET;
     record.queue = 0;
     record.access = *access;
+    if (!record_decodes(&record))
+        return ST_CORRUPT;
     *ret_batch = operate_decide(b, &record);
     return ST_OK;
 }

@@ -15,7 +15,8 @@ struct access_keys *access_keys_of(const struct state *s)
     __attribute__((returns_nonnull));
 
 /* A new key, or other fields of the one with its id. ST_NOTLEADER, ST_INVALID (the id,
- * the secret or the rules), ST_RANGE (as many as there may be).
+ * the secret or the rules), ST_RANGE (as many as there may be), ST_CORRUPT (its record
+ * would not decode).
  * ret_batch: committed when broker_committed_batch() reaches it. */
 enum status broker_set_access(struct broker *b,
                               const struct record_access *access,

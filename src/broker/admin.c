@@ -17,6 +17,7 @@
 #include "broker/session.h"
 #include "broker/stats.h"
 #include "broker/timer.h"
+#include "queue/record_check.h"
 
 #include <assert.h>
 #include <string.h>
@@ -201,6 +202,10 @@ set_config(struct broker *b, struct client *c, struct request *r)
     record.type = RECORD_SETTINGS_SET;
     record.queue = c->part->queue->number;
     record.settings = r->admin->settings;
+    if (!record_decodes(&record)) {
+        refuse(b, c, r, FAILURE_INTERNAL);
+        return;
+    }
     uint64_t stamp_ms = batch_begin(b, true);
     audit_record(b, &record);
     state_apply_record(b->state, &record, stamp_ms);

@@ -78,8 +78,8 @@ run(struct broker *b, struct client *c, struct request *r, uint64_t *ret_tag)
     }
     struct bulk bulk = bulk_of(b, r->admin);
     st = bulk_run(b, part, &bulk, r->admin->bulk.is_dry, &result);
-    if (st != ST_OK)
-        return st;
+    if (st != ST_OK) /* ST_CORRUPT is an invalid record here, not a damaged message. */
+        return st == ST_CORRUPT ? ST_INVALID : st;
     r->reply.number = result.count;
     r->reply.has_more = result.has_more;
     r->reply.id = result.seen;

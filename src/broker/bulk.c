@@ -17,6 +17,7 @@
 #include "broker/dispatch.h"
 #include "broker/inside.h"
 #include "broker/part.h"
+#include "queue/record_check.h"
 #include "queue/sweep.h"
 #include "queue/trail.h"
 
@@ -130,17 +131,34 @@ move_all(struct broker *b,
 }
 
 static void
+init_bulk_record(const struct queue *q,
+                 const struct record_sweep *fields,
+                 struct record *record)
+{
+    record->type = fields->is_redrive ? RECORD_REDRIVE_SOME : RECORD_PURGE;
+    record->queue = q->number;
+    record->sweep = *fields;
+    if (fields->is_redrive)
+        record->sweep.order = q->next_order;
+}
+
+/* Returns false if the operation needs a record and that record would not decode. */
+static bool
+bulk_decodes(const struct queue *q, const struct record_sweep *fields)
+{
+    struct record record;
+    init_bulk_record(q, fields, &record);
+    return fields->count == 0 || record_decodes(&record);
+}
+
+static void
 decide_sweep(struct broker *b,
              struct part *part,
              const struct record_sweep *fields,
              uint64_t stamp_ms)
 {
     struct record record;
-    record.type = fields->is_redrive ? RECORD_REDRIVE_SOME : RECORD_PURGE;
-    record.queue = part->queue->number;
-    record.sweep = *fields;
-    if (fields->is_redrive)
-        record.sweep.order = part->queue->next_order;
+    init_bulk_record(part->queue, fields, &record);
     move_all(b, part, &record.sweep, stamp_ms);
     if (fields->count > 0)
         batch_add(b, part, &record);
@@ -207,6 +225,8 @@ bulk_run(struct broker *b,
     }
     struct queue_totals *totals = &part->queue->totals;
     look(part->queue, bulk, &found, &result);
+    if (!is_dry && !bulk_decodes(part->queue, &found.fields))
+        return ST_CORRUPT;
     if (!is_dry && result.count > 0) {
         bool is_audited = !bulk->is_expiry;
         decide(b, part, &found, is_audited);

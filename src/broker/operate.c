@@ -1,6 +1,9 @@
 /* Operating: what the node's operator decides about queues, logins, settings and dead
  * letters (holdfastctl, by the control socket). Each is a record like any other; the
- * caller waits for the batch it was given. */
+ * caller waits for the batch it was given.
+ *
+ * An operation that puts the operator's values into a record first checks it with
+ * record_decodes(). If that fails, it returns ST_CORRUPT and changes nothing. */
 #include "broker/operate.h"
 
 #include "base/mem.h"
@@ -18,6 +21,7 @@
 #include "broker/runner.h"
 #include "broker/session.h"
 #include "queue/format_version.h"
+#include "queue/record_check.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
 
@@ -92,6 +96,19 @@ operate_has_queue_ids(const struct broker *b, uint32_t count)
     return b->state->next_queue <= UINT32_MAX - count;
 }
 
+static void
+init_create_record(const struct state *s,
+                   const struct queue_spec *spec,
+                   struct record *record)
+{
+    record->type = RECORD_QUEUE_CREATE;
+    record->queue = s->next_queue;
+    record->create.name = spec->name;
+    record->create.tier = spec->tier;
+    memcpy(record->create.settings, spec->settings, sizeof spec->settings);
+    memcpy(record->create.logins, spec->logins, sizeof spec->logins);
+}
+
 enum status
 operate_check_queue(const struct broker *b, const struct queue_spec *spec)
 {
@@ -105,6 +122,10 @@ operate_check_queue(const struct broker *b, const struct queue_spec *spec)
         return ST_EXISTS;
     if (s->queue_count >= LIMIT_QUEUES || !operate_has_queue_ids(b, 1))
         return ST_RANGE;
+    struct record record;
+    init_create_record(s, spec, &record);
+    if (!record_decodes(&record))
+        return ST_CORRUPT;
     return b->is_full ? ST_FULL : ST_OK;
 }
 
@@ -113,12 +134,7 @@ operate_create_queue(struct broker *b, const struct queue_spec *spec)
 {
     struct state *s = b->state;
     struct record record;
-    record.type = RECORD_QUEUE_CREATE;
-    record.queue = s->next_queue;
-    record.create.name = spec->name;
-    record.create.tier = spec->tier;
-    memcpy(record.create.settings, spec->settings, sizeof spec->settings);
-    memcpy(record.create.logins, spec->logins, sizeof spec->logins);
+    init_create_record(s, spec, &record);
     batch_begin_now(b, true); /* created_ms is the stamp */
     operate_decide(b, &record);
     return part_new(b, state_queue(s, record.queue))->queue;
@@ -196,6 +212,8 @@ broker_set_login(struct broker *b,
     record.type = RECORD_LOGIN_SET;
     record.queue = q->number;
     record.login = *set;
+    if (!record_decodes(&record))
+        return ST_CORRUPT;
     batch_pin(b);
     *ret_batch = operate_decide(b, &record);
     if (set->role == ROLE_ADMIN &&
@@ -235,6 +253,10 @@ broker_set_settings(struct broker *b,
     enum status st = part_led_queue(b, name, &q);
     if (st != ST_OK)
         return st;
+    struct record record = {
+        .type = RECORD_SETTINGS_SET, .queue = q->number, .settings = *set};
+    if (!record_decodes(&record))
+        return ST_CORRUPT;
     for (uint32_t i = 0; i < set->count; i++) {
         const struct setting_info *info = setting_info(set->items[i].id);
         if (set->items[i].value < info->least || set->items[i].value > info->most)
@@ -247,10 +269,6 @@ broker_set_settings(struct broker *b,
             set->items[i].value != q->settings[SETTING_DEAD_LETTERS_TO])
             return ST_CONFLICT;
     }
-    struct record record;
-    record.type = RECORD_SETTINGS_SET;
-    record.queue = q->number;
-    record.settings = *set;
     batch_pin(b);
     *ret_batch = operate_decide(b, &record);
     for (uint32_t i = 0; i < set->count; i++)

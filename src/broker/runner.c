@@ -11,6 +11,7 @@
 #include "broker/delay.h"
 #include "broker/dispatch.h"
 #include "broker/inside.h"
+#include "queue/record_check.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
 #include "queue/trail.h"
@@ -421,6 +422,9 @@ broker_start_run(struct broker *b, const struct queue *q, const struct run_spec 
             return code;
     }
 
+    if (!record_decodes(
+            &(struct record){.type = RECORD_RUN_SET, .queue = q->number, .run = run}))
+        return FAILURE_INTERNAL;
     run.id = clock_session_id(&b->clock);
     batch_pin(b);
     if (sub != NULL)

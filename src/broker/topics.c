@@ -6,6 +6,7 @@
 #include "broker/inside.h"
 #include "broker/operate.h"
 #include "broker/runner.h"
+#include "queue/record_check.h"
 
 #include <assert.h>
 #include <string.h>
@@ -23,7 +24,16 @@ check(const struct broker *b, const struct queue_spec *spec, uint32_t count)
     enum status status = operate_check_queue(b, spec);
     if (status == ST_OK || status == ST_FULL)
         return status == ST_OK ? 0 : FAILURE_NO_ROOM;
+    if (status == ST_CORRUPT)
+        return FAILURE_INTERNAL;
     return status == ST_EXISTS ? FAILURE_NAME_TAKEN : FAILURE_NAME;
+}
+
+static bool
+subscription_decodes(uint32_t queue, const struct subscription_fields *fields)
+{
+    return record_decodes(&(struct record){
+        .type = RECORD_SUBSCRIPTION_SET, .queue = queue, .subscription = *fields});
 }
 
 unsigned
@@ -108,6 +118,8 @@ broker_create_subscription(struct broker *b, const struct subscription_spec *spe
         .from_ms = spec->from_ms < b->clock.time_ms ? spec->from_ms : b->clock.time_ms,
         .filter = spec->filter,
     };
+    if (!subscription_decodes(b->state->next_queue + 1, &fields))
+        return FAILURE_INTERNAL;
     batch_pin(b);
     queue.settings[SETTING_DEAD_LETTERS_TO] = operate_create_queue(b, &dlq)->number;
     const struct queue *q = operate_create_queue(b, &queue);
@@ -126,6 +138,8 @@ broker_set_filter(struct broker *b, const struct queue *q, const struct filter *
         return FAILURE_TOPIC_FILTER;
     struct subscription_fields fields = q->subscription->fields;
     fields.filter = *filter;
+    if (!subscription_decodes(q->number, &fields))
+        return FAILURE_INTERNAL;
     subscription_decide(b, q, &fields, true);
     audit_subscription(b, q, EVENT_FILTER);
     return 0;
@@ -143,6 +157,8 @@ broker_set_paused(struct broker *b, const struct queue *q, bool is_paused)
         fields.cursor = q->subscription->topic->topic->end;
     fields.is_behind = true;
     fields.is_paused = is_paused;
+    if (!subscription_decodes(q->number, &fields))
+        return FAILURE_INTERNAL;
     batch_pin(b);
     subscription_decide(b, q, &fields, true);
     audit_subscription(b, q, is_paused ? EVENT_PAUSE : EVENT_RESUME);

@@ -294,8 +294,12 @@ command_fail_status(struct command *command, enum status st, const char *not_fou
         command_fail(command, EXIT_REFUSED,
                      "key-mode changes only while the queue is empty");
     else if (st == ST_CORRUPT)
-        command_fail(command, EXIT_REFUSED,
-                     "the body of the message is damaged: it cannot be redriven");
+        command_fail(
+            command, EXIT_FAILED,
+            "'%s %s' was rejected because it would write a log record with a value "
+            "out of range. Nothing was changed. Check the arguments, and report "
+            "this as a bug",
+            command->argv[0], command->argv[1]);
     else
         command_fail(command, st == ST_NOTLEADER ? EXIT_NO_LEADER : EXIT_FAILED,
                      "not done: %s", status_name(st));

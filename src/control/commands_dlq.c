@@ -45,6 +45,11 @@ redrive_one(struct command *command,
         batch = broker_barrier(b);
     else if (is_there)
         st = broker_redrive(b, slice_from_text(q->name), &id, &batch);
+    if (st == ST_CORRUPT) {
+        command_fail(command, EXIT_REFUSED,
+                     "the body of the message is damaged: it cannot be redriven");
+        return;
+    }
     if (st != ST_OK) {
         command_fail_status(command, st, "there is no such message in the DLQ");
         return;

@@ -4,6 +4,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "queue/journal_notes.h"
+#include "queue/record_check.h"
 
 #include <assert.h>
 #include <string.h>
@@ -102,7 +103,10 @@ change(struct state *s, struct kept_access *old, struct kept_access *now)
 void
 access_set(struct state *s, const struct record_access *fields)
 {
-    change(s, find(s, fields->id), access_new(fields));
+    struct kept_access *old = find(s, fields->id);
+    assert((old != NULL || s->access.count < LIMIT_ACCESS_KEYS) &&
+           "a snapshot cannot hold more access keys");
+    change(s, old, access_new(fields));
 }
 
 void
@@ -116,7 +120,6 @@ access_delete(struct state *s, struct slice id)
 void
 access_id_encode(struct bytes *out, struct slice id)
 {
-    assert(id.size > 0 && id.size <= LIMIT_ACCESS_ID_BYTES);
     bytes_put_u8(out, (uint8_t)id.size);
     bytes_put_slice(out, id);
 }
@@ -126,21 +129,18 @@ access_id_decode(struct reader *r, struct slice *ret_id)
 {
     uint8_t size = read_u8(r);
     *ret_id = read_slice(r, size);
-    if (size == 0 || size > LIMIT_ACCESS_ID_BYTES)
-        r->bad = true;
 }
 
 void
 access_encode(struct bytes *out, const struct record_access *fields)
 {
+    assert(record_access_is_valid(fields));
     access_id_encode(out, fields->id);
     for (int i = 0; i < 2; i++) {
-        assert(fields->secrets[i].size <= LIMIT_ACCESS_SECRET_BYTES);
         bytes_put_u8(out, (uint8_t)fields->secrets[i].size);
         bytes_put_slice(out, fields->secrets[i]);
     }
     bytes_put_u64(out, fields->until_ms);
-    assert(fields->rules.size <= LIMIT_ACCESS_RULES_BYTES);
     bytes_put_u16(out, (uint16_t)fields->rules.size);
     bytes_put_slice(out, fields->rules);
 }
@@ -152,13 +152,10 @@ access_decode(struct reader *r, struct record_access *ret_fields)
     for (int i = 0; i < 2; i++) {
         uint8_t size = read_u8(r);
         ret_fields->secrets[i] = read_slice(r, size);
-        if (size > LIMIT_ACCESS_SECRET_BYTES)
-            r->bad = true;
     }
     ret_fields->until_ms = read_u64(r);
     uint16_t size = read_u16(r);
     ret_fields->rules = read_slice(r, size);
-    if (ret_fields->until_ms >= RECORD_TIME_LIMIT || size > LIMIT_ACCESS_RULES_BYTES ||
-        (ret_fields->until_ms != 0) != (ret_fields->secrets[1].size != 0))
+    if (!record_access_is_valid(ret_fields))
         r->bad = true;
 }

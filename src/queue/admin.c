@@ -27,6 +27,7 @@ queue_create(struct state *s,
 {
     assert(number >= s->next_queue && "queue numbers only grow");
     assert(create->name.size > 0 && create->name.size <= LIMIT_QUEUE_NAME_BYTES);
+    assert(s->queue_count < LIMIT_QUEUES && "a snapshot cannot hold more queues");
     assert(state_queue_by_name(s, create->name) == NULL && "this queue exists");
     struct queue *q = queue_new(number);
     q->tier = create->tier;

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "queue/digest.h"
 #include "queue/journal_notes.h"
+#include "queue/record_check.h"
 #include "queue/subscription.h"
 
 #include <assert.h>
@@ -400,13 +401,11 @@ events_decode(struct reader *r, struct record_event *ret_fields)
     ret_fields->action = read_u8(r);
     ret_fields->actor_kind = read_u8(r);
     ret_fields->via = read_u8(r);
-    ret_fields->actor = read_block(r, LIMIT_USERNAME_BYTES);
-    ret_fields->name = read_block(r, LIMIT_QUEUE_NAME_BYTES);
-    ret_fields->topic_name = read_block(r, LIMIT_QUEUE_NAME_BYTES);
-    ret_fields->details = read_block(r, EVENT_DETAILS_BYTES);
-    if (ret_fields->at_ms >= RECORD_TIME_LIMIT ||
-        ret_fields->action >= EVENT_ACTION_COUNT ||
-        ret_fields->actor_kind >= ACTOR_KINDS || ret_fields->via >= VIA_COUNT)
+    ret_fields->actor = read_block(r, SIZE_MAX);
+    ret_fields->name = read_block(r, SIZE_MAX);
+    ret_fields->topic_name = read_block(r, SIZE_MAX);
+    ret_fields->details = read_block(r, SIZE_MAX);
+    if (!record_event_is_valid(ret_fields))
         r->bad = true;
 }
 

@@ -27,6 +27,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/place_queue.c \
 	src/queue/pool.c \
 	src/queue/record.c src/queue/record.h \
+	src/queue/record_check.c src/queue/record_check.h \
 	src/queue/record_decode.c \
 	src/queue/record_fields.h \
 	src/queue/record_skip.c src/queue/record_skip.h \

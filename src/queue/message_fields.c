@@ -5,12 +5,13 @@
 #include "base/crc32c.h"
 #include "base/limits.h"
 #include "queue/digest.h"
-#include "queue/envelope.h"
 #include "queue/image_format.h"
 #include "queue/place.h"
+#include "queue/record_check.h"
 #include "queue/trail.h"
 
 #include <assert.h>
+#include <string.h>
 
 /* After LATE_FIELDS come blocks, which are written where they are not empty: the value
  * is the size of the bytes that follow it. */
@@ -21,6 +22,7 @@
 #define LATE_PLACE      131 /* in the archive; not in images */
 
 #define PLACE_BYTES   12
+#define FIXED_BYTES   48 /* of a publish record, from the message id to the body's CRC */
 #define LATE_COUNT_AT 43 /* in a record, from its queue number on */
 #define LATE_AT       56
 
@@ -150,13 +152,8 @@ get_all_late(struct reader *r,
     }
     f->attributes_size = (uint32_t)blocks->attributes.size;
     f->envelope_size = (uint16_t)blocks->envelope.size;
-    if (blocks->envelope.size + blocks->place.size == 0)
-        return all;
-    struct envelope envelope = envelope_read(blocks->envelope);
-    bool is_good = envelope.sequence > 0 && labels_are_good(&envelope.labels) &&
-                   f->durability > 0 &&
-                   (blocks->place.size == 0 || blocks->place.size == PLACE_BYTES);
-    return is_good ? all : ST_CORRUPT;
+    return blocks->place.size == 0 || blocks->place.size == PLACE_BYTES ? all
+                                                                        : ST_CORRUPT;
 }
 
 bool
@@ -220,20 +217,18 @@ record_publish_put(struct bytes *out,
         put_u32(place + 8, publish->place.offset);
         blocks.place = slice_of(place, sizeof place);
     }
-    assert(publish->order < RECORD_NUMBER_LIMIT && f->body_size < LIMIT_ENTRY_BYTES);
-    assert(f->key_size == publish->key.size && f->body_size == publish->body.size);
-    assert(f->attributes_size == publish->attributes.size);
     assert(record_publish_is_whole(publish));
-    bytes_put(out, publish->id.b, UUID_SIZE);
-    bytes_put_u64(out, publish->order);
-    bytes_put_u64(out, f->received_ms);
-    bytes_put_u32(out, f->delay_secs);
-    bytes_put_u8(out, f->type);
-    bytes_put_u8(out, f->durability);
-    bytes_put_u8(out, f->key_size);
-    bytes_put_u8(out, (uint8_t)(count_late(f) + count_blocks(&blocks)));
-    bytes_put_u32(out, f->body_size);
-    bytes_put_u32(out, f->body_crc);
+    uint8_t *fixed = bytes_extend(out, FIXED_BYTES);
+    memcpy(fixed, publish->id.b, UUID_SIZE);
+    put_u64(fixed + 16, publish->order);
+    put_u64(fixed + 24, f->received_ms);
+    put_u32(fixed + 32, f->delay_secs);
+    fixed[36] = f->type;
+    fixed[37] = f->durability;
+    fixed[38] = f->key_size;
+    fixed[39] = (uint8_t)(count_late(f) + count_blocks(&blocks));
+    put_u32(fixed + 40, f->body_size);
+    put_u32(fixed + 44, f->body_crc);
     size_t crc_at = out->size;
     uint32_t crc = crc32c(0, out->data + fields_at, crc_at - fields_at);
     bytes_put_u32(out, 0);
@@ -282,10 +277,7 @@ record_publish_get(struct reader *r,
     ret_publish->body = read_slice(r, f->body_size);
     ret_publish->encoded = slice_of(fields - RECORD_HEAD_BYTES,
                                     RECORD_HEAD_BYTES + (size_t)(r->at - fields));
-    bool is_good = !r->bad && crc == head_crc && message_fields_are_good(f) &&
-                   ret_publish->order < RECORD_NUMBER_LIMIT &&
-                   blocks.dedup.size <= DEDUP_BYTES;
-    return is_good ? status : ST_CORRUPT;
+    return !r->bad && crc == head_crc ? status : ST_CORRUPT;
 }
 
 bool
@@ -379,6 +371,7 @@ image_message_get(struct reader *r,
         return ST_CORRUPT;
     f->body_size = (uint32_t)ret_rest->body_and_key.size - f->key_size;
     bool is_good = message_fields_are_good(f) && f->durability > 0 &&
+                   record_envelope_is_valid(blocks.envelope, f) &&
                    ret_rest->place > PLACE_NONE && ret_rest->place <= PLACE_LEASED &&
                    ret_spot->ready_ms < 2 * RECORD_TIME_LIMIT;
     return is_good ? ST_OK : ST_CORRUPT;

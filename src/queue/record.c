@@ -1,14 +1,14 @@
 /* Records, encoding: what the leader writes into an entry.
  *
- * The leader made every value itself, so bounds are asserted here and checked in
- * record_decode.c. A record's size is filled in after its fields. The byte tables are
+ * entry_add() asserts record_is_valid(), so the functions for the fields check nothing.
+ * A record's size is filled in after its fields. The byte tables are
  * in man/holdfast-files.5; a change here is a new RECORD_VERSION. */
 #include "queue/record.h"
 
 #include "base/limits.h"
 #include "queue/access.h"
 #include "queue/events.h"
-#include "queue/format_version.h"
+#include "queue/record_check.h"
 #include "queue/run.h"
 #include "queue/subscription.h"
 
@@ -112,7 +112,6 @@ login_secret_encode(struct bytes *out, const struct login_secret *login)
 static void
 put_create(struct bytes *out, const struct record_queue_create *create)
 {
-    assert(create->name.size > 0 && create->name.size <= LIMIT_QUEUE_NAME_BYTES);
     bytes_put_u8(out, (uint8_t)create->tier);
     bytes_put_u8(out, (uint8_t)create->name.size);
     bytes_put_slice(out, create->name);
@@ -124,7 +123,6 @@ put_create(struct bytes *out, const struct record_queue_create *create)
 static void
 put_settings(struct bytes *out, const struct record_settings_set *set)
 {
-    assert(set->count <= SETTING_COUNT);
     bytes_put_u8(out, (uint8_t)set->count);
     for (uint32_t i = 0; i < set->count; i++) {
         bytes_put_u8(out, (uint8_t)set->items[i].id);
@@ -163,7 +161,7 @@ put_message(struct bytes *out,
             enum record_type type,
             const struct record_message *message)
 {
-    bytes_put(out, message->id.b, UUID_SIZE);
+    memcpy(bytes_extend(out, UUID_SIZE), message->id.b, UUID_SIZE);
     if (type == RECORD_ASSIGN)
         bytes_put_u64(out, message->session);
     if (type == RECORD_RELEASE || type == RECORD_REDRIVE)
@@ -201,9 +199,6 @@ put_return(struct bytes *out, const struct record_return *back)
 static void
 put_sweep(struct bytes *out, enum record_type type, const struct record_sweep *sweep)
 {
-    assert(sweep->count > 0 && sweep->count <= LIMIT_SWEEP_MESSAGES);
-    assert(sweep->is_redrive == (type == RECORD_REDRIVE_SOME));
-    assert(sweep->key.size <= LIMIT_KEY_BYTES);
     bytes_put(out, sweep->first.b, UUID_SIZE);
     bytes_put(out, sweep->last.b, UUID_SIZE);
     bytes_put_u32(out, sweep->count);
@@ -246,7 +241,6 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
         bytes_put_u64(out, record->leader);
         break;
     case RECORD_FORMAT_VERSION:
-        assert(record->format_version >= FORMAT_VERSION_FIRST);
         bytes_put_u32(out, record->format_version);
         break;
     case RECORD_EVENT:
@@ -317,7 +311,6 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
         break;
     case RECORD_DEDUPS_FORGET:
     case RECORD_TOPIC_TRIM:
-        assert(record->count > 0 && record->count <= LIMIT_SWEEP_MESSAGES);
         bytes_put_u32(out, record->count);
         break;
     case RECORD_RUN_SET:
@@ -353,16 +346,66 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
     }
 }
 
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
+#define IS_SANITIZED true
+#elif defined(__has_feature)
+#define IS_SANITIZED                                                                   \
+    (__has_feature(address_sanitizer) || __has_feature(thread_sanitizer))
+#else
+#define IS_SANITIZED false
+#endif
+
+static bool decodes_always = IS_SANITIZED;
+
+void
+record_decode_always(void)
+{
+    decodes_always = true;
+}
+
+static void
+put_record(struct bytes *out, const struct record *record)
+{
+    size_t record_at = out->size;
+    size_t fields_at = record_at + RECORD_HEAD_BYTES;
+    uint8_t *header = bytes_extend(out, RECORD_HEAD_BYTES + sizeof record->queue);
+    header[0] = (uint8_t)record->type;
+    put_u32(header + RECORD_HEAD_BYTES, record->queue);
+    put_fields(out, fields_at, record);
+    put_u32(out->data + record_at + 1, (uint32_t)(out->size - fields_at));
+}
+
+/* Returns true if the bytes of out from record_at on decode as exactly one record. */
+static bool
+decodes_from(const struct bytes *out, size_t record_at)
+{
+    struct record decoded;
+    struct entry_reader reader = {
+        .reader = reader_of(slice_of(out->data + record_at, out->size - record_at)),
+        .left = 1,
+    };
+    return entry_next(&reader, &decoded) == ST_OK && reader_done(&reader.reader);
+}
+
+bool
+record_decodes(const struct record *record)
+{
+    struct bytes encoded = {.is_secret = true};
+    if (!record_is_valid(record))
+        return false;
+    put_record(&encoded, record);
+    bool decodes = decodes_from(&encoded, 0);
+    bytes_fini(&encoded);
+    return decodes;
+}
+
 void
 entry_add(struct bytes *out, const struct record *record)
 {
-    assert(out->size >= RECORD_HEADER_BYTES);
-    bytes_put_u8(out, (uint8_t)record->type);
-    size_t size_at = out->size;
-    bytes_put_u32(out, 0);
-    size_t fields_at = out->size;
-    bytes_put_u32(out, record->queue);
-    put_fields(out, fields_at, record);
-    put_u32(out->data + size_at, (uint32_t)(out->size - fields_at));
+    size_t record_at = out->size;
+    assert(record_at >= RECORD_HEADER_BYTES);
+    assert(record_is_valid(record) && "followers would reject this record");
+    put_record(out, record);
+    assert(!decodes_always || decodes_from(out, record_at));
     put_u32(out->data + 4, entry_count(out) + 1);
 }

@@ -1,19 +1,17 @@
 /* Records, decoding: entries come from disks and peers, so nothing here asserts on
  * them.
  *
- * A record is refused whole when it is short, long, or holds a value that no leader
- * writes. Bounds on times and numbers keep the arithmetic of apply() from overflowing.
- * Whether a record fits the state is not asked here. */
+ * This file checks only the encoding: a record is rejected if it is too short, too long or
+ * not in its canonical form. The values are checked by record_is_valid(). */
 #include "queue/record.h"
 
 #include "base/limits.h"
 #include "queue/access.h"
 #include "queue/events.h"
+#include "queue/record_check.h"
 #include "queue/run.h"
 #include "queue/subscription.h"
-#include "queue/sweep.h"
 #include "queue/topic.h"
-#include "queue/trail.h"
 
 #include <string.h>
 
@@ -35,26 +33,6 @@ entry_open(struct entry_reader *r, struct slice entry)
     *r = (struct entry_reader){
         .reader = in, .stamp_ms = stamp_ms, .left = count, .is_sync = sync == 1};
     return ST_OK;
-}
-
-/* Reads a number below limit; more sets the reader bad. */
-static uint64_t
-read_below(struct reader *r, uint64_t limit)
-{
-    uint64_t v = read_u64(r);
-    if (v >= limit)
-        r->bad = true;
-    return v;
-}
-
-/* 0 or 1. */
-static uint8_t
-get_flag(struct reader *r)
-{
-    uint8_t v = read_u8(r);
-    if (v > 1)
-        r->bad = true;
-    return v;
 }
 
 static void
@@ -87,9 +65,7 @@ get_create(struct reader *r, struct record_queue_create *create)
     uint8_t tier = read_u8(r);
     uint8_t name_size = read_u8(r);
     create->name = read_slice(r, name_size);
-    if (r->bad || tier > TIER_DEV || name_size == 0 ||
-        name_size > LIMIT_QUEUE_NAME_BYTES ||
-        memchr(create->name.data, 0, create->name.size) != NULL)
+    if (r->bad || tier > TIER_DEV) /* The tier selects the default settings. */
         return ST_CORRUPT;
     create->tier = (enum queue_tier)tier;
     enum status status = settings_get(r, create->tier, create->settings);
@@ -105,15 +81,13 @@ get_login(struct reader *r, struct record_login_set *set)
 {
     uint8_t first = read_u8(r);
     uint8_t role = first & (RECORD_LOGIN_KEEPS - 1);
-    if (role >= ROLE_COUNT)
-        r->bad = true;
     set->role = (enum login_role)role;
     login_secret_decode(r, &set->login);
     set->keep_until_ms = 0;
     if ((first & RECORD_LOGIN_KEEPS) == 0)
         return;
     set->keep_until_ms = read_u64(r);
-    if (set->keep_until_ms == 0 || set->keep_until_ms >= RECORD_TIME_LIMIT)
+    if (set->keep_until_ms == 0)
         r->bad = true;
 }
 
@@ -140,7 +114,7 @@ get_dead_order(struct reader *r)
 {
     if (r->bad || reader_left(r) == 0)
         return 0;
-    uint64_t order = read_below(r, RECORD_NUMBER_LIMIT);
+    uint64_t order = read_u64(r);
     if (order == 0)
         r->bad = true;
     return order;
@@ -149,17 +123,14 @@ get_dead_order(struct reader *r)
 static void
 get_session(struct reader *r, enum record_type type, struct record_session *session)
 {
-    session->session = read_below(r, RECORD_NUMBER_LIMIT);
+    session->session = read_u64(r);
     if (type == RECORD_SESSION_OPEN || type == RECORD_SESSION_RESUME)
         read_id(r, &session->id);
     if (type == RECORD_SESSION_OPEN || type == RECORD_SESSION_RESUME ||
-        type == RECORD_SESSION_CAPACITY) {
+        type == RECORD_SESSION_CAPACITY)
         session->capacity = read_u32(r);
-        if (session->capacity == 0 || session->capacity > LIMIT_CAPACITY)
-            r->bad = true;
-    }
     if (type == RECORD_SESSION_END || type == RECORD_SESSION_CLOSE) {
-        session->order = read_below(r, RECORD_NUMBER_LIMIT);
+        session->order = read_u64(r);
         session->dead_order = get_dead_order(r);
     }
 }
@@ -169,9 +140,9 @@ get_message(struct reader *r, enum record_type type, struct record_message *mess
 {
     read_id(r, &message->id);
     if (type == RECORD_ASSIGN)
-        message->session = read_below(r, RECORD_NUMBER_LIMIT);
+        message->session = read_u64(r);
     if (type == RECORD_RELEASE || type == RECORD_REDRIVE)
-        message->order = read_below(r, RECORD_NUMBER_LIMIT);
+        message->order = read_u64(r);
     if (type == RECORD_NACK || type == RECORD_MOVE_TO_DLQ)
         message->dead_order = get_dead_order(r);
 }
@@ -181,45 +152,25 @@ get_lease(struct reader *r, struct record_lease *lease)
 {
     read_id(r, &lease->id);
     lease->lease = read_u32(r);
-    lease->until_ms = read_below(r, RECORD_TIME_LIMIT);
-    if (lease->lease == 0)
-        r->bad = true;
+    lease->until_ms = read_u64(r);
 }
 
 static void
 get_leases_over(struct reader *r, struct record_leases_over *over)
 {
     over->count = read_u32(r);
-    over->order = read_below(r, RECORD_NUMBER_LIMIT);
+    over->order = read_u64(r);
     over->dead_order = get_dead_order(r);
-    if (over->count == 0 || over->count > LIMIT_SWEEP_MESSAGES)
-        r->bad = true;
 }
 
 static void
 get_return(struct reader *r, struct record_return *back)
 {
     read_id(r, &back->id);
-    back->is_unseen = get_flag(r);
-    back->ready_ms = read_below(r, RECORD_TIME_LIMIT);
-    back->order = read_below(r, RECORD_NUMBER_LIMIT);
+    back->is_unseen = read_u8(r);
+    back->ready_ms = read_u64(r);
+    back->order = read_u64(r);
     back->dead_order = get_dead_order(r);
-}
-
-static bool
-sweep_is_good(const struct record_sweep *sweep)
-{
-    bool is_dead = sweep->places == SWEEP_DEAD;
-    bool is_alive =
-        sweep->places != 0 && (sweep->places & ~(SWEEP_WAITING | SWEEP_HELD)) == 0;
-    if (!is_dead && (!is_alive || sweep->is_redrive))
-        return false;
-    bool may_be_dlq = sweep->places == (SWEEP_WAITING | SWEEP_HELD);
-    if (!is_dead && !may_be_dlq && (sweep->reasons != 0 || sweep->before_ms != 0))
-        return false;
-    return sweep->count > 0 && sweep->count <= LIMIT_SWEEP_MESSAGES &&
-           sweep->reasons < 1u << DEAD_REASONS && sweep->key.size <= LIMIT_KEY_BYTES &&
-           uuid_compare(&sweep->first, &sweep->last) <= 0;
 }
 
 static void
@@ -232,11 +183,9 @@ get_sweep(struct reader *r, enum record_type type, struct record_sweep *sweep)
     sweep->places = read_u8(r);
     sweep->reasons = read_u8(r);
     uint8_t key_size = read_u8(r);
-    sweep->before_ms = read_below(r, RECORD_TIME_LIMIT);
-    sweep->order = sweep->is_redrive ? read_below(r, RECORD_NUMBER_LIMIT) : 0;
+    sweep->before_ms = read_u64(r);
+    sweep->order = sweep->is_redrive ? read_u64(r) : 0;
     sweep->key = read_slice(r, key_size);
-    if (!sweep_is_good(sweep))
-        r->bad = true;
 }
 
 enum status
@@ -253,34 +202,28 @@ topic_read_message(struct slice *bytes, struct record_publish *ret_publish)
     struct reader in = reader_of(fields);
     if (read_u32(&in) == 0 ||
         record_publish_get(&in, fields.data, ret_publish) != ST_OK ||
-        !reader_done(&in) || !ret_publish->place.is_archived)
+        !reader_done(&in) || !record_publish_is_valid(ret_publish) ||
+        !ret_publish->place.is_archived)
         return ST_CORRUPT;
     *bytes = slice_of(r.at, reader_left(&r));
     return ST_OK;
 }
 
-static enum status
+static void
 get_feed(struct reader *r, struct record_feed *feed)
 {
-    struct record_publish publish;
-    uint32_t count = 0;
     read_id(r, &feed->run);
     feed->cursor = cursor_decode(r);
-    feed->order = read_below(r, RECORD_NUMBER_LIMIT - UINT32_MAX);
+    feed->order = read_u64(r);
     feed->count = read_u32(r);
     feed->messages = read_slice(r, reader_left(r));
-    for (struct slice rest = feed->messages; rest.size > 0; count++)
-        if (topic_read_message(&rest, &publish) != ST_OK ||
-            !record_publish_is_whole(&publish))
-            return ST_CORRUPT;
-    return count == 0 || count == feed->count ? ST_OK : ST_CORRUPT;
 }
 
-/* The time of a row is in seconds; its limit keeps the arithmetic on days small. */
+/* Returns the time of the row in seconds. */
 static uint64_t
 get_row(struct reader *r, uint64_t *columns, int count)
 {
-    uint64_t at_secs = read_below(r, RECORD_TIME_LIMIT);
+    uint64_t at_secs = read_u64(r);
     for (int i = 0; i < count; i++)
         columns[i] = read_u64(r);
     return at_secs;
@@ -306,7 +249,7 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
         return ST_OK;
     case RECORD_FORMAT_VERSION:
         record->format_version = read_u32(r);
-        return record->format_version == 0 ? ST_CORRUPT : ST_OK;
+        return ST_OK;
     case RECORD_EVENT:
         events_decode(r, &record->event);
         return ST_OK;
@@ -320,8 +263,6 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
         access_id_decode(r, &record->access.id);
         return ST_OK;
     case RECORD_QUEUE_CREATE:
-        if (record->queue == UINT32_MAX) /* the next one needs a number too */
-            return ST_CORRUPT;
         return get_create(r, &record->create);
     case RECORD_LOGIN_SET:
         get_login(r, &record->login);
@@ -356,7 +297,7 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
     case RECORD_REASON:
         read_id(r, &record->reason.id);
         record->reason.text = read_slice(r, reader_left(r));
-        return trail_is_text(record->reason.text) ? ST_OK : ST_CORRUPT;
+        return ST_OK;
     case RECORD_REDRIVE_SOME:
     case RECORD_PURGE:
         get_sweep(r, record->type, &record->sweep);
@@ -374,29 +315,30 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
     case RECORD_DEDUPS_FORGET:
     case RECORD_TOPIC_TRIM:
         record->count = read_u32(r);
-        return record->count == 0 || record->count > LIMIT_SWEEP_MESSAGES ? ST_CORRUPT
-                                                                          : ST_OK;
+        return ST_OK;
     case RECORD_RUN_SET:
         run_decode(r, &record->run);
         return ST_OK;
     case RECORD_RUN_STEP:
-        run_step_decode(r, &record->step);
+        read_id(r, &record->step.id);
+        record->step.moves = read_slice(r, reader_left(r));
         return ST_OK;
     case RECORD_SUBSCRIPTION_SET:
         subscription_decode(r, &record->subscription);
         return ST_OK;
     case RECORD_FEED:
-        return get_feed(r, &record->feed);
+        get_feed(r, &record->feed);
+        return ST_OK;
     case RECORD_STATS_ROW:
         record->stats.at_secs = get_row(r, record->stats.columns, STATS_COLUMNS);
         return ST_OK;
     case RECORD_USAGE_ROW:
         record->usage.at_secs = get_row(r, record->usage.columns, USAGE_COLUMNS);
-        record->usage.has_ipv4 = get_flag(r);
+        record->usage.has_ipv4 = read_u8(r);
         return ST_OK;
     case RECORD_HISTORY_TRIM:
-        record->before_day = read_below(r, RECORD_TIME_LIMIT);
-        record->trim_usage = get_flag(r);
+        record->before_day = read_u64(r);
+        record->trim_usage = read_u8(r);
         return ST_OK;
     case RECORD_TYPE_COUNT:
         break;
@@ -430,19 +372,17 @@ entry_next(struct entry_reader *r, struct record *ret_record)
         return ST_CORRUPT;
     if (type == 0 || type >= RECORD_TYPE_COUNT)
         return pass_skipped(r, type, ret_record);
-    struct record record;
     struct reader in = reader_of(fields);
-    record.type = (enum record_type)type;
-    record.queue = read_u32(&in);
-    if (in.bad || (record.queue != 0) != record_has_queue(record.type))
+    ret_record->type = (enum record_type)type;
+    ret_record->queue = read_u32(&in);
+    if (in.bad)
         return ST_CORRUPT;
-    enum status status = get_fields(&in, fields.data, &record);
+    enum status status = get_fields(&in, fields.data, ret_record);
     if (status != ST_OK)
         return status;
-    if (!reader_done(&in))
+    if (!reader_done(&in) || !record_is_valid(ret_record))
         return ST_CORRUPT;
     r->left--;
-    *ret_record = record;
     return ST_OK;
 }
 

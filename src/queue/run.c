@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "queue/digest.h"
 #include "queue/journal_notes.h"
+#include "queue/record_check.h"
 #include "queue/sweep.h"
 #include "queue/trail.h"
 
@@ -189,16 +190,6 @@ run_encode(struct bytes *out, const struct queue_run *run)
     }
 }
 
-static bool
-is_good(const struct queue_run *run)
-{
-    return run->kind < RUN_KINDS && run->state <= RUN_FAILED &&
-           (run->failure != 0) == (run->state == RUN_FAILED) &&
-           (run->started_ms | run->ended_ms | run->before_ms) < RECORD_TIME_LIMIT &&
-           run->moved <= run->total && run->total < RECORD_NUMBER_LIMIT &&
-           run->reasons < 1u << DEAD_REASONS && run->key_size <= sizeof run->key;
-}
-
 void
 run_decode(struct reader *r, struct queue_run *ret_run)
 {
@@ -217,8 +208,9 @@ run_decode(struct reader *r, struct queue_run *ret_run)
     run.reasons = read_u8(r);
     run.key_size = read_u8(r);
     uint8_t name_size = read_u8(r);
-    bool is_sound = is_good(&run) && name_size < sizeof run.target_name;
-    if (is_sound) {
+    bool sizes_fit =
+        run.key_size <= sizeof run.key && name_size < sizeof run.target_name;
+    if (sizes_fit) {
         read_copy(r, run.key, run.key_size);
         read_copy(r, run.target_name, name_size);
     }
@@ -226,7 +218,8 @@ run_decode(struct reader *r, struct queue_run *ret_run)
         run.from_ms = read_u64(r);
         run.cursor = cursor_decode(r);
     }
-    if (!is_sound || strlen(run.target_name) != name_size)
+    if (!sizes_fit || strlen(run.target_name) != name_size ||
+        !record_task_is_valid(&run))
         r->bad = true;
     *ret_run = run;
 }
@@ -237,19 +230,6 @@ run_move_encode(struct bytes *moves, const struct uuid *id, uint64_t order)
     assert(moves->size < RUN_STEP_MESSAGES * RUN_MOVE_BYTES);
     bytes_put(moves, id->b, UUID_SIZE);
     bytes_put_u64(moves, order);
-}
-
-void
-run_step_decode(struct reader *r, struct record_run_step *ret_step)
-{
-    read_copy(r, ret_step->id.b, UUID_SIZE);
-    struct slice moves = read_slice(r, reader_left(r));
-    if (moves.size == 0 || moves.size % RUN_MOVE_BYTES != 0 ||
-        moves.size > RUN_STEP_MESSAGES * RUN_MOVE_BYTES)
-        r->bad = true;
-    for (size_t at = 0; at < moves.size && !r->bad; at += RUN_MOVE_BYTES)
-        r->bad = get_u64(moves.data + at + UUID_SIZE) >= RECORD_NUMBER_LIMIT;
-    ret_step->moves = moves;
 }
 
 enum status

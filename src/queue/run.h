@@ -72,7 +72,6 @@ void run_encode(struct bytes *out, const struct queue_run *run);
 void run_decode(struct reader *r, struct queue_run *ret_run);
 /* One more of a step's moves. */
 void run_move_encode(struct bytes *moves, const struct uuid *id, uint64_t order);
-void run_step_decode(struct reader *r, struct record_run_step *ret_step);
 /* The next run of q, which may be NULL. */
 enum status image_run_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
 uint64_t digest_runs(uint64_t h, const struct queue *q);

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "queue/digest.h"
 #include "queue/journal_notes.h"
+#include "queue/record_check.h"
 #include "queue/run.h"
 #include "queue/shared.h"
 #include "queue/topic.h"
@@ -215,7 +216,7 @@ subscription_decode(struct reader *r, struct subscription_fields *ret_fields)
     fields.redrives = read_u32(r);
     get_text(r, fields.filter.kinds);
     get_text(r, fields.filter.prefix);
-    if (state > 2 || !filter_is_good(&fields.filter))
+    if (state > 2 || !record_subscription_is_valid(&fields))
         r->bad = true;
     *ret_fields = fields;
 }

@@ -1,5 +1,6 @@
 /* The simulator's command line. */
 #include "base/mem.h"
+#include "queue/record_check.h"
 #include "runner.h"
 
 #include <errno.h>
@@ -343,6 +344,7 @@ main(int argc, char **argv)
 {
     long cores = sysconf(_SC_NPROCESSORS_ONLN);
     static struct command c;
+    record_decode_always();
     c.run = (struct run_settings){
         .program = argv[0],
         .options = {.duration_ms = 10000},

@@ -6,6 +6,7 @@
  * a section, lines that begin with "#" and empty lines are for the reader, lines that
  * begin with ">" are what the event before them gave, all others are events. --update
  * writes what was given into the file. The last line is "N passed, N failed". */
+#include "queue/record_check.h"
 #include "tests/trace/events.h"
 
 #include <dirent.h>
@@ -212,6 +213,7 @@ int
 main(int argc, char **argv)
 {
     struct totals totals = {0, 0, false};
+    record_decode_always();
     for (int i = 1; i < argc; i++) {
         struct stat info;
         if (strcmp(argv[i], "--update") == 0)

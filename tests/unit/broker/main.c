@@ -1,5 +1,6 @@
 /* tests/unit/test-broker: the unit tests of src/broker. CK_RUN_SUITE picks one suite.
  * What clients see is in tests/trace. */
+#include "queue/record_check.h"
 #include "tests/unit/broker/suites.h"
 
 #include <stdlib.h>
@@ -7,8 +8,10 @@
 int
 main(void)
 {
+    record_decode_always();
     SRunner *runner = srunner_create(suite_parcel());
     srunner_add_suite(runner, suite_access());
+    srunner_add_suite(runner, suite_validation());
     srunner_add_suite(runner, suite_audit());
     srunner_add_suite(runner, suite_call());
     srunner_add_suite(runner, suite_clock());

@@ -5,6 +5,7 @@
 #include <check.h>
 
 Suite *suite_access(void);
+Suite *suite_validation(void);
 Suite *suite_audit(void);
 Suite *suite_batch(void);
 Suite *suite_bounds(void);

@@ -1,4 +1,5 @@
 /* tests/unit/test-gateway: the unit tests of src/gateway. */
+#include "queue/record_check.h"
 #include "suites.h"
 
 #include <stdlib.h>
@@ -6,6 +7,7 @@
 int
 main(void)
 {
+    record_decode_always();
     SRunner *runner = srunner_create(up_suite());
     srunner_add_suite(runner, down_suite());
     srunner_add_suite(runner, channel_suite());

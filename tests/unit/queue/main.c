@@ -1,4 +1,5 @@
 /* tests/unit/test-queue: the unit tests of src/queue. CK_RUN_SUITE picks one suite. */
+#include "queue/record_check.h"
 #include "suites.h"
 
 #include <stdlib.h>
@@ -6,6 +7,7 @@
 int
 main(void)
 {
+    record_decode_always();
     SRunner *runner = srunner_create(suite_settings());
     srunner_add_suite(runner, suite_access());
     srunner_add_suite(runner, suite_record());

@@ -2,9 +2,11 @@
 #include "queue/record.h"
 
 #include "base/crc32c.h"
+#include "queue/record_skip.h"
 #include "rig.h"
 #include "suites.h"
 
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -282,12 +284,46 @@ START_TEST(the_highest_queue_number_is_refused_for_a_new_queue)
         enum status wanted = number == UINT32_MAX ? ST_CORRUPT : ST_NOTFOUND;
         struct bytes out = {0};
         uint32_t count;
-        record.queue = number;
         entry_begin(&out, 5);
         entry_add(&out, &record);
+        put_u32(out.data + RECORD_HEADER_BYTES + RECORD_HEAD_BYTES, number);
         ck_assert_int_eq(read_all(slice_of_bytes(&out), &count), wanted);
         bytes_fini(&out);
     }
+}
+END_TEST
+
+START_TEST(the_encoder_refuses_a_record_that_the_decoder_would_reject)
+{
+    struct bytes out = {0};
+    struct record record = rig_sample(RECORD_ACCESS_SET);
+    record.access.until_ms = 1;
+    record.access.secrets[1].size = 0;
+    entry_begin(&out, 5);
+    entry_add(&out, &record);
+}
+END_TEST
+
+START_TEST(a_skipped_record_decodes_as_a_noop_and_the_next_one_is_kept)
+{
+    if (!rig_is_type(_i))
+        return;
+    struct bytes out = {0};
+    struct entry_reader reader;
+    struct record record = rig_sample(RECORD_ACK);
+    encode_sample(&out, (enum record_type)_i);
+    entry_add(&out, &record);
+    struct blob *entry = blob_copy(slice_of_bytes(&out));
+    ck_assert(!entry_has_skipped(blob_slice(entry)));
+    ck_assert(!entry_skip_record(entry, 0) && !entry_skip_record(entry, 3));
+    ck_assert(entry_skip_record(entry, 1) && !entry_skip_record(entry, 1));
+    ck_assert(entry_has_skipped(blob_slice(entry)));
+    ck_assert_int_eq(entry_open(&reader, blob_slice(entry)), ST_OK);
+    ck_assert(entry_next(&reader, &record) == ST_OK && record.type == RECORD_NOOP);
+    ck_assert(entry_next(&reader, &record) == ST_OK && record.type == RECORD_ACK);
+    ck_assert_int_eq(entry_next(&reader, &record), ST_NOTFOUND);
+    blob_put(entry);
+    bytes_fini(&out);
 }
 END_TEST
 
@@ -336,6 +372,10 @@ suite_record(void)
     tcase_add_test(tc, values_out_of_range_are_refused);
     tcase_add_test(tc, the_highest_queue_number_is_refused_for_a_new_queue);
     tcase_add_test(tc, several_records_come_in_order_and_sync_is_kept);
+    tcase_add_test_raise_signal(
+        tc, the_encoder_refuses_a_record_that_the_decoder_would_reject, SIGABRT);
+    tcase_add_loop_test(tc, a_skipped_record_decodes_as_a_noop_and_the_next_one_is_kept,
+                        RECORD_NOOP, RECORD_TYPE_COUNT);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -1,4 +1,5 @@
 /* tests/unit/test-replica: the unit tests of src/replica. */
+#include "queue/record_check.h"
 #include "suites.h"
 
 #include <stdlib.h>
@@ -6,6 +7,7 @@
 int
 main(void)
 {
+    record_decode_always();
     SRunner *runner = srunner_create(replica_suite());
     srunner_add_suite(runner, replica_disk_suite());
     srunner_add_suite(runner, agreement_suite());

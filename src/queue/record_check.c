@@ -1,0 +1,290 @@
+/* The bounds on times and numbers keep the arithmetic in state_apply() from overflowing. The
+ * bounds on sizes also guarantee that each size fits the field that encodes it. */
+#include "queue/record_check.h"
+
+#include "queue/envelope.h"
+#include "queue/events.h"
+#include "queue/run.h"
+#include "queue/subscription.h"
+#include "queue/sweep.h"
+#include "queue/topic.h"
+#include "queue/trail.h"
+
+#include <string.h>
+
+static bool
+is_time(uint64_t value)
+{
+    return value < RECORD_TIME_LIMIT;
+}
+
+static bool
+is_number(uint64_t value)
+{
+    return value < RECORD_NUMBER_LIMIT;
+}
+
+static bool
+is_bulk_count(uint32_t count)
+{
+    return count > 0 && count <= LIMIT_SWEEP_MESSAGES;
+}
+
+static bool
+is_cursor(struct cursor cursor)
+{
+    return is_number(cursor.position) && is_number(cursor.sequence);
+}
+
+static bool
+is_access_id(struct slice id)
+{
+    return id.size > 0 && id.size <= LIMIT_ACCESS_ID_BYTES;
+}
+
+bool
+record_envelope_is_valid(struct slice envelope, const struct message_fields *fields)
+{
+    if (envelope.size == 0)
+        return true;
+    struct envelope read = envelope_read(envelope);
+    return read.sequence > 0 && labels_are_good(&read.labels) && fields->durability > 0;
+}
+
+bool
+record_publish_is_valid(const struct record_publish *publish)
+{
+    const struct message_fields *f = &publish->fields;
+    return message_fields_are_good(f) && is_number(publish->order) &&
+           f->body_size < LIMIT_ENTRY_BYTES && f->body_size == publish->body.size &&
+           f->key_size == publish->key.size &&
+           f->attributes_size == publish->attributes.size &&
+           publish->dedup.size <= DEDUP_BYTES &&
+           (publish->envelope.size > 0 || !publish->place.is_archived) &&
+           record_envelope_is_valid(publish->envelope, f);
+}
+
+bool
+record_access_is_valid(const struct record_access *access)
+{
+    return is_access_id(access->id) &&
+           access->secrets[0].size <= LIMIT_ACCESS_SECRET_BYTES &&
+           access->secrets[1].size <= LIMIT_ACCESS_SECRET_BYTES &&
+           access->rules.size <= LIMIT_ACCESS_RULES_BYTES &&
+           is_time(access->until_ms) &&
+           (access->until_ms != 0) == (access->secrets[1].size != 0);
+}
+
+bool
+record_event_is_valid(const struct record_event *event)
+{
+    return is_time(event->at_ms) && event->action < EVENT_ACTION_COUNT &&
+           event->actor_kind < ACTOR_KINDS && event->via < VIA_COUNT &&
+           event->actor.size <= LIMIT_USERNAME_BYTES &&
+           event->name.size <= LIMIT_QUEUE_NAME_BYTES &&
+           event->topic_name.size <= LIMIT_QUEUE_NAME_BYTES &&
+           event->details.size <= EVENT_DETAILS_BYTES;
+}
+
+bool
+record_task_is_valid(const struct queue_run *task)
+{
+    return task->kind < RUN_KINDS && task->state <= RUN_FAILED &&
+           (task->failure != 0) == (task->state == RUN_FAILED) &&
+           is_time(task->started_ms) && is_time(task->ended_ms) &&
+           is_time(task->before_ms) && task->moved <= task->total &&
+           is_number(task->total) && task->reasons < 1u << DEAD_REASONS &&
+           task->key_size <= sizeof task->key &&
+           memchr(task->target_name, '\0', sizeof task->target_name) != NULL &&
+           (!run_is_replay(task->kind) || is_cursor(task->cursor));
+}
+
+bool
+record_subscription_is_valid(const struct subscription_fields *fields)
+{
+    return (fields->is_behind || !fields->is_paused) && is_cursor(fields->cursor) &&
+           filter_is_good(&fields->filter);
+}
+
+static bool
+create_is_valid(const struct record_queue_create *create)
+{
+    for (int i = 0; i < ROLE_COUNT; i++)
+        if (create->logins[i].username_size > LIMIT_USERNAME_BYTES)
+            return false;
+    return create->tier <= TIER_DEV && create->name.size > 0 &&
+           create->name.size <= LIMIT_QUEUE_NAME_BYTES &&
+           memchr(create->name.data, '\0', create->name.size) == NULL;
+}
+
+static bool
+login_is_valid(const struct record_login_set *set)
+{
+    return set->role < ROLE_COUNT && set->login.username_size <= LIMIT_USERNAME_BYTES &&
+           is_time(set->keep_until_ms);
+}
+
+static bool
+settings_are_valid(const struct record_settings_set *set)
+{
+    if (set->count > SETTING_COUNT)
+        return false;
+    for (uint32_t i = 0; i < set->count; i++)
+        if (set->items[i].id >= SETTING_COUNT)
+            return false;
+    return true;
+}
+
+static bool
+bulk_is_valid(enum record_type type, const struct record_sweep *bulk)
+{
+    bool is_dead = bulk->places == SWEEP_DEAD;
+    bool is_alive =
+        bulk->places != 0 && (bulk->places & ~(SWEEP_WAITING | SWEEP_HELD)) == 0;
+    if (!is_dead && (!is_alive || bulk->is_redrive))
+        return false;
+    bool may_be_dlq = bulk->places == (SWEEP_WAITING | SWEEP_HELD);
+    if (!is_dead && !may_be_dlq && (bulk->reasons != 0 || bulk->before_ms != 0))
+        return false;
+    return bulk->is_redrive == (type == RECORD_REDRIVE_SOME) &&
+           (!bulk->is_redrive || is_number(bulk->order)) && is_time(bulk->before_ms) &&
+           is_bulk_count(bulk->count) && bulk->reasons < 1u << DEAD_REASONS &&
+           bulk->key.size <= LIMIT_KEY_BYTES &&
+           uuid_compare(&bulk->first, &bulk->last) <= 0;
+}
+
+static bool
+step_is_valid(const struct record_run_step *step)
+{
+    struct slice moves = step->moves;
+    if (moves.size == 0 || moves.size % RUN_MOVE_BYTES != 0 ||
+        moves.size > RUN_STEP_MESSAGES * RUN_MOVE_BYTES)
+        return false;
+    for (size_t at = 0; at < moves.size; at += RUN_MOVE_BYTES)
+        if (!is_number(get_u64(moves.data + at + UUID_SIZE)))
+            return false;
+    return true;
+}
+
+static bool
+feed_is_valid(const struct record_feed *feed)
+{
+    struct record_publish publish;
+    uint32_t count = 0;
+    for (struct slice rest = feed->messages; rest.size > 0; count++)
+        if (topic_read_message(&rest, &publish) != ST_OK ||
+            !record_publish_is_whole(&publish))
+            return false;
+    return (count == 0 || count == feed->count) && is_cursor(feed->cursor) &&
+           feed->order < RECORD_NUMBER_LIMIT - UINT32_MAX;
+}
+
+static bool
+session_is_valid(enum record_type type, const struct record_session *session)
+{
+    if (!is_number(session->session))
+        return false;
+    if (type == RECORD_SESSION_END || type == RECORD_SESSION_CLOSE)
+        return is_number(session->order) && is_number(session->dead_order);
+    if (type == RECORD_SESSION_OPEN || type == RECORD_LINK_OPEN ||
+        type == RECORD_SESSION_RESUME || type == RECORD_SESSION_CAPACITY)
+        return session->capacity > 0 && session->capacity <= LIMIT_CAPACITY;
+    return true;
+}
+
+static bool
+return_is_valid(const struct record_return *back)
+{
+    return back->is_unseen <= 1 && is_time(back->ready_ms) && is_number(back->order) &&
+           is_number(back->dead_order);
+}
+
+static bool
+fields_are_valid(const struct record *record)
+{
+    switch (record->type) {
+    case RECORD_NOOP:
+    case RECORD_EPOCH:
+    case RECORD_RECEIPTS:
+    case RECORD_QUEUE_DELETE:
+    case RECORD_TOPIC_MAKE:
+    case RECORD_ACK:
+    case RECORD_DELETE:
+    case RECORD_DLQ_DELETE:
+        return true;
+    case RECORD_FORMAT_VERSION:
+        return record->format_version > 0;
+    case RECORD_EVENT:
+        return record_event_is_valid(&record->event);
+    case RECORD_ACCESS_SET:
+        return record_access_is_valid(&record->access);
+    case RECORD_ACCESS_DELETE:
+        return is_access_id(record->access.id);
+    case RECORD_QUEUE_CREATE: /* The state stores the following queue id as well. */
+        return record->queue != UINT32_MAX && create_is_valid(&record->create);
+    case RECORD_LOGIN_SET:
+        return login_is_valid(&record->login);
+    case RECORD_SETTINGS_SET:
+        return settings_are_valid(&record->settings);
+    case RECORD_PUBLISH:
+        return record_publish_is_valid(&record->publish);
+    case RECORD_ASSIGN:
+        return is_number(record->message.session);
+    case RECORD_NACK:
+    case RECORD_MOVE_TO_DLQ:
+        return is_number(record->message.dead_order);
+    case RECORD_RELEASE:
+    case RECORD_REDRIVE:
+        return is_number(record->message.order);
+    case RECORD_LINK_OPEN:
+    case RECORD_SESSION_OPEN:
+    case RECORD_SESSION_RESUME:
+    case RECORD_SESSION_CAPACITY:
+    case RECORD_SESSION_SAVE:
+    case RECORD_SESSION_END:
+    case RECORD_SESSION_RECEIVED:
+    case RECORD_SESSION_CLOSE:
+    case RECORD_SESSION_ATTACH:
+        return session_is_valid(record->type, &record->session);
+    case RECORD_REASON:
+        return trail_is_text(record->reason.text);
+    case RECORD_REDRIVE_SOME:
+    case RECORD_PURGE:
+        return bulk_is_valid(record->type, &record->sweep);
+    case RECORD_LEASE:
+    case RECORD_EXTEND:
+        return record->lease.lease != 0 && is_time(record->lease.until_ms);
+    case RECORD_LEASES_OVER:
+        return is_bulk_count(record->over.count) && is_number(record->over.order) &&
+               is_number(record->over.dead_order);
+    case RECORD_RETURN:
+        return return_is_valid(&record->back);
+    case RECORD_DEDUPS_FORGET:
+    case RECORD_TOPIC_TRIM:
+        return is_bulk_count(record->count);
+    case RECORD_RUN_SET:
+        return record_task_is_valid(&record->run);
+    case RECORD_RUN_STEP:
+        return step_is_valid(&record->step);
+    case RECORD_SUBSCRIPTION_SET:
+        return record_subscription_is_valid(&record->subscription);
+    case RECORD_FEED:
+        return feed_is_valid(&record->feed);
+    case RECORD_STATS_ROW:
+        return is_time(record->stats.at_secs);
+    case RECORD_USAGE_ROW:
+        return is_time(record->usage.at_secs) && record->usage.has_ipv4 <= 1;
+    case RECORD_HISTORY_TRIM:
+        return is_time(record->before_day) && record->trim_usage <= 1;
+    case RECORD_TYPE_COUNT:
+        break;
+    }
+    return false;
+}
+
+bool
+record_is_valid(const struct record *record)
+{
+    return (record->queue != 0) == record_has_queue(record->type) &&
+           fields_are_valid(record);
+}
