@@ -380,7 +380,6 @@ test("each kind of failure has its exit code", async () => {
     [EXIT.notFound, ["cfg", "set", "no-such-setting=1", ...wss()]],
     [EXIT.notFound, ["cfg", "set", "stats-frequency-secs=300", "no-such-setting=1", ...wss()]],
     [EXIT.notFound, ["cluster", "step-down", "--to", "9", ...node()]],
-    [EXIT.refused, ["cluster", "format-version", "0", ...node()]],
     [EXIT.refused, ["cluster", "format-version", "99", ...node()]],
     [EXIT.noLeader, ["stats", "live", "--timeout", "1", "--url", `wss://127.0.0.1:${mute.address().port}/`, "--login-file", logins]],
     [EXIT.exists, ["queue", "create", "demo", ...node()]],
@@ -430,7 +429,7 @@ test("a failure says what it was about and what helps", () => {
   assert.match(there("wss://127.0.0.1:1/,wss://127.0.0.1:2/"), /^127\.0\.0\.1:1, 127\.0\.0\.1:2: Connection refused$/);
   assert.match(error("stats", "live", "--context", "nowhere"), /there is no context 'nowhere'/);
   assert.match(error("stats", "live", ...wss(), "--login-file", cluster.info.ca), /ca\.pem: there is no login in it/);
-  assert.match(error("cluster", "format-version", "0", ...node()), /it is 1 and can never be lowered/);
+  assert.match(error("cluster", "format-version", "2", ...node()), /every member must be running a release that supports it/);
   assert.match(error("cfg", "get", "stats-frequency", ...node()), /no setting stats-frequency \(stats-frequency-secs\?\)/);
   assert.match(error("queue", "list", "--socket", join(home, "none.sock")), /holdfastd does not run.*--socket.*none\.sock: No such file or directory$/);
   const typed = join(home, "typed.json");

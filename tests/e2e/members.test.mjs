@@ -47,7 +47,7 @@ const REFUSED = [
   [2, "cluster", "add", "4", "127.0.0.1:99999"],
   [2, "cluster", "add", "4"],
   [4, "cluster", "step-down", "--to", "9"],
-  [7, "cluster", "format-version", "0"],
+  [2, "cluster", "format-version", "0"],
   [2, "cluster", "remove", "x", "--yes"],
   [2, "cluster", "remove", "3"], // not confirmed, and nobody to ask
   [2, "cluster", "format-version", "two"],
