@@ -34,11 +34,25 @@ find_fault(const struct archive_files *files, const struct listed_segment *s)
     return fault;
 }
 
+/* Returns true if the node has none of the bytes that the snapshot lists for the segment.
+ *
+ * The file of a dropped segment can exist again for a moment. At a start, log recovery
+ * appends the messages that are newer than the snapshot before it reaches the drop. The
+ * bytes that the snapshot lists are then a hole, which reads as zeros. */
 static bool
-is_absent(const struct archive_files *files, struct segment_name name)
+is_absent(const struct archive_files *files, const struct listed_segment *s)
 {
-    uint8_t byte;
-    return files->read(files->ctx, name, 0, 1, &byte) == ST_NOTFOUND;
+    uint8_t first = 0;
+    enum status st = files->read(files->ctx, s->name, 0, 1, &first);
+    if (st != ST_OK || first != 0)
+        return st == ST_NOTFOUND;
+    struct blob *bytes = blob_new(s->size_bytes);
+    bool is_hole =
+        files->read(files->ctx, s->name, 0, s->size_bytes, bytes->data) == ST_OK;
+    for (size_t i = 0; is_hole && i < s->size_bytes; i++)
+        is_hole = bytes->data[i] == 0;
+    blob_put(bytes);
+    return is_hole;
 }
 
 static struct disk_finding
@@ -77,7 +91,7 @@ data_check_archives(const char *dir,
     }
     for (size_t i = 0; i < listing.segment_count; i++) {
         const struct listed_segment *s = &listing.segments[i];
-        if (s->name.topic != begun_topic && is_absent(&files, s->name)) {
+        if (s->name.topic != begun_topic && is_absent(&files, s)) {
             absent++;
             continue;
         }

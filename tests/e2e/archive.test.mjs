@@ -217,13 +217,16 @@ test("data check names archive files that are damaged or gone", async () => {
   await t.cluster.command("stop", String(id));
   const good = await check();
   const [oldest, damaged, gone] = files(id);
+  // Log recovery can append to a segment that a later entry drops. The part that the snapshot lists is then a hole.
+  writeFileSync(oldest, Buffer.concat([Buffer.alloc(statSync(oldest).size), Buffer.from("appended")]));
+  const recreated = await check();
   rmSync(oldest); // may have been dropped since the snapshot
   flip(damaged);
   rmSync(gone);
   const bad = await check();
   await t.cluster.command("start", String(id));
   await same();
-  assert.deepEqual([good.code, bad.code], [0, 1]);
+  assert.deepEqual([good.code, recreated.code, bad.code], [0, 0, 1]);
   const found = JSON.parse(bad.out);
   assert.deepEqual(found.files.filter((f) => !f.good).map((f) => join(found.dir, f.file)), [damaged, gone]);
   assert.ok(found.starts);
