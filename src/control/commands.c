@@ -6,54 +6,14 @@
 
 #include <string.h>
 
-static void run_list(struct command *command);
-
-static const struct command_info OWN[] = {
-    {"command", "list", COMMAND_HERE, 0, 0, run_list, "command list"},
-    {.noun = NULL},
-};
-
-static const struct command_info *const TABLES[] = {OWN,
-                                                    COMMANDS_ADMIN,
-                                                    COMMANDS_ARCHIVE,
-                                                    COMMANDS_SCAN,
-                                                    COMMANDS_BACKUP,
-                                                    COMMANDS_CLUSTER,
-                                                    COMMANDS_CREATE,
-                                                    COMMANDS_DLQ,
-                                                    COMMANDS_INSIGHT,
-                                                    COMMANDS_KEY,
-                                                    COMMANDS_LOGIN,
-                                                    COMMANDS_MEMBERS,
-                                                    COMMANDS_MSG,
-                                                    COMMANDS_QUEUE,
-                                                    COMMANDS_RUN,
-                                                    COMMANDS_SESSION,
-                                                    COMMANDS_SETTINGS,
-                                                    COMMANDS_TOPIC};
-
-static void
-run_list(struct command *command)
-{
-    struct json_writer w;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
-    json_array_begin(&w, "commands");
-    for (size_t i = 0; i < sizeof TABLES / sizeof TABLES[0]; i++)
-        for (const struct command_info *c = TABLES[i]; c->noun != NULL; c++)
-            json_put_string(&w, NULL, c->usage);
-    json_array_end(&w);
-    json_object_end(&w);
-    command_done(command);
-}
-
 static const struct command_info *
 find(const struct command *command)
 {
     if (command->argc < 2)
         return NULL;
-    for (size_t i = 0; i < sizeof TABLES / sizeof TABLES[0]; i++)
-        for (const struct command_info *c = TABLES[i]; c->noun != NULL; c++)
+    for (const struct command_group *g = command->node->command_groups;
+         g->commands != NULL; g++)
+        for (const struct command_info *c = g->commands; c->noun != NULL; c++)
             if (strcmp(c->noun, command->argv[0]) == 0 &&
                 strcmp(c->verb, command->argv[1]) == 0)
                 return c;
@@ -95,4 +55,33 @@ bool
 command_parse_id(const char *text, uint64_t *ret_id)
 {
     return command_read_number(text, ret_id) && *ret_id <= NODE_ID_MAX;
+}
+
+void
+command_answer_removed(struct command *command)
+{
+    for (const struct command_group *g = command->node->command_groups;
+         g->commands != NULL; g++)
+        if (g->answer_removed_cb != NULL && g->answer_removed_cb(command))
+            return;
+    command_fail(command, EXIT_REFUSED,
+                 "the other nodes say that this one, node %llu, is not a member: "
+                 "ask one of them",
+                 (unsigned long long)command->node->config->node_id);
+}
+
+void
+command_groups_tick(struct node *n, uint64_t now_ms)
+{
+    for (const struct command_group *g = n->command_groups; g->commands != NULL; g++)
+        if (g->tick_cb != NULL)
+            g->tick_cb(n, now_ms);
+}
+
+void
+command_groups_stop(struct node *n)
+{
+    for (const struct command_group *g = n->command_groups; g->commands != NULL; g++)
+        if (g->stop_cb != NULL)
+            g->stop_cb(n);
 }

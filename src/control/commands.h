@@ -26,23 +26,26 @@ struct command_info {
     const char *usage;
 };
 
-extern const struct command_info COMMANDS_ADMIN[];    /* commands_admin.c */
-extern const struct command_info COMMANDS_ARCHIVE[];  /* commands_archive.c */
-extern const struct command_info COMMANDS_SCAN[];     /* commands_archive_read.c */
-extern const struct command_info COMMANDS_BACKUP[];   /* commands_backup.c */
-extern const struct command_info COMMANDS_CLUSTER[];  /* commands_cluster.c */
-extern const struct command_info COMMANDS_CREATE[];   /* commands_create.c */
-extern const struct command_info COMMANDS_DLQ[];      /* commands_dlq.c */
-extern const struct command_info COMMANDS_INSIGHT[];  /* commands_insight.c */
-extern const struct command_info COMMANDS_KEY[];      /* commands_key.c */
-extern const struct command_info COMMANDS_LOGIN[];    /* commands_login.c */
-extern const struct command_info COMMANDS_MEMBERS[];  /* commands_members.c */
-extern const struct command_info COMMANDS_MSG[];      /* commands_msg.c */
-extern const struct command_info COMMANDS_QUEUE[];    /* commands_queue.c */
-extern const struct command_info COMMANDS_RUN[];      /* commands_run.c */
-extern const struct command_info COMMANDS_SESSION[];  /* commands_session.c */
-extern const struct command_info COMMANDS_SETTINGS[]; /* commands_settings.c */
-extern const struct command_info COMMANDS_TOPIC[];    /* commands_topic.c */
+/* A table of related commands with its optional hooks. The server stores an array of
+ * groups in node->command_groups, so the dispatcher does not depend on any handler. */
+struct command_group {
+    const struct command_info *commands; /* NULL ends the array of groups. */
+    /* Called once per event loop iteration. */
+    void (*tick_cb)(struct node *n, uint64_t now_ms);
+    /* Called when the node shuts down, to cancel work that is in progress. */
+    void (*stop_cb)(struct node *n);
+    /* Called for a command that needs the leader after this node has been removed from the
+     * cluster. Returns true if the hook has replied to the command. */
+    bool (*answer_removed_cb)(struct command *command);
+};
+
+/* Calls the tick hook of every group. Core thread only. */
+void command_groups_tick(struct node *n, uint64_t now_ms);
+/* Calls the stop hook of every group. Core thread only. */
+void command_groups_stop(struct node *n);
+/* Replies to a command that needs the leader, on a node that has been removed from the
+ * cluster and can no longer reach the leader. The command is freed. Core thread only. */
+void command_answer_removed(struct command *command);
 
 bool command_exists(const struct command *command);
 enum command_place command_place(const struct command *command);

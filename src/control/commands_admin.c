@@ -5,6 +5,7 @@
 #include "broker/operate.h"
 #include "broker/rights.h"
 #include "control/commands_args.h"
+#include "control/commands_table.h"
 #include "protocol/websocket/request.h"
 
 #include <string.h>

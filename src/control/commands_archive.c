@@ -2,6 +2,7 @@
 #include "broker/archive.h"
 #include "control/archive_task.h"
 #include "control/commands_args.h"
+#include "control/commands_table.h"
 #include "queue/topic.h"
 #include "replica/archiving.h"
 

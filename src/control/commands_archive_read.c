@@ -3,6 +3,7 @@
 #include "base/text.h"
 #include "control/archive_task.h"
 #include "control/commands_args.h"
+#include "control/commands_table.h"
 #include "queue/envelope.h"
 #include "queue/topic.h"
 

@@ -15,7 +15,7 @@
 #include "base/version.h"
 #include "control/backup_archive.h"
 #include "control/backup_file.h"
-#include "control/commands.h"
+#include "control/commands_table.h"
 #include "control/stream.h"
 #include "raft/disk/picture.h"
 

@@ -2,7 +2,7 @@
 #include "base/json.h"
 #include "base/log.h"
 #include "base/version.h"
-#include "control/commands.h"
+#include "control/commands_table.h"
 #include "node/members.h"
 #include "raft/members.h"
 

@@ -5,6 +5,7 @@
 #include "broker/topics.h"
 #include "control/caller.h"
 #include "control/commands_settings.h"
+#include "control/commands_table.h"
 #include "control/commands_topic.h"
 #include "node/members.h"
 #include "node/parts.h"

@@ -3,6 +3,7 @@
 #include "broker/dead_letters.h"
 #include "control/caller.h"
 #include "control/commands_bulk.h"
+#include "control/commands_table.h"
 #include "queue/sweep.h"
 
 /* Every redrive of a subscription is a run, so that its pause and its limits hold. */

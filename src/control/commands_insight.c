@@ -7,6 +7,7 @@
 #include "control/caller.h"
 #include "control/commands_run.h"
 #include "control/commands_settings.h"
+#include "control/commands_table.h"
 #include "insight/messages.h"
 #include "insight/ranking.h"
 #include "insight/report.h"

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "broker/access.h"
 #include "control/commands_args.h"
+#include "control/commands_table.h"
 #include "node/members.h"
 
 static void

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "broker/operate.h"
 #include "control/commands_args.h"
+#include "control/commands_table.h"
 
 #include <stdio.h>
 #include <string.h>

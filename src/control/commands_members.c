@@ -8,8 +8,8 @@
 #include "base/json.h"
 #include "base/log.h"
 #include "cluster/address.h"
-#include "control/commands.h"
 #include "control/commands_args.h"
+#include "control/commands_table.h"
 #include "node/members.h"
 #include "raft/change.h"
 #include "raft/members.h"
@@ -257,21 +257,18 @@ run_remove(struct command *command)
     take_step(command, &change);
 }
 
-void
-command_answer_removed(struct command *command)
+bool
+members_answer_removed(struct command *command)
 {
-    uint64_t self = command->node->config->node_id;
     struct rlog_change change = {.wish = RLOG_WISH_GONE};
     const struct rlog_status nobody = {.id = 0};
-    if (command->argc > 2 && strcmp(command->argv[0], "cluster") == 0 &&
-        strcmp(command->argv[1], "remove") == 0 &&
-        command_parse_id(command->argv[2], &change.id) && change.id == self)
-        say_change(command, &nobody, &change, RLOG_CHANGE_DONE);
-    else
-        command_fail(command, EXIT_REFUSED,
-                     "the other nodes say that this one, node %llu, is not a member: "
-                     "ask one of them",
-                     (unsigned long long)self);
+    if (command->argc <= 2 || strcmp(command->argv[0], "cluster") != 0 ||
+        strcmp(command->argv[1], "remove") != 0 ||
+        !command_parse_id(command->argv[2], &change.id) ||
+        change.id != command->node->config->node_id)
+        return false;
+    say_change(command, &nobody, &change, RLOG_CHANGE_DONE);
+    return true;
 }
 
 /* --- format version --- */

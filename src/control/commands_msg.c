@@ -4,6 +4,7 @@
 #include "broker/story.h"
 #include "control/caller.h"
 #include "control/commands_bulk.h"
+#include "control/commands_table.h"
 #include "queue/sweep.h"
 #include "queue/trail.h"
 

@@ -2,6 +2,7 @@
 #include "broker/dead_letters.h"
 #include "control/caller.h"
 #include "control/commands_settings.h"
+#include "control/commands_table.h"
 #include "control/commands_topic.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"

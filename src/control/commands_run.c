@@ -4,6 +4,7 @@
 #include "control/commands_run.h"
 
 #include "control/caller.h"
+#include "control/commands_table.h"
 
 #include <string.h>
 

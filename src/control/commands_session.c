@@ -4,6 +4,7 @@
 #include "base/json.h"
 #include "broker/operate.h"
 #include "control/commands_args.h"
+#include "control/commands_table.h"
 
 #define SESSIONS_MOST 20000 /* in one answer, which has LIMIT_CONTROL_LINE_BYTES */
 

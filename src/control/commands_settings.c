@@ -5,6 +5,7 @@
 
 #include "broker/topics.h"
 #include "control/caller.h"
+#include "control/commands_table.h"
 #include "parcel/failure.h"
 
 #include <stdio.h>

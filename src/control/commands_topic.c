@@ -6,6 +6,7 @@
 #include "broker/topics.h"
 #include "control/caller.h"
 #include "control/commands_run.h"
+#include "control/commands_table.h"
 
 #include <string.h>
 

@@ -3,8 +3,8 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
-#include "control/archive_task.h"
 #include "control/command.h"
+#include "control/commands.h"
 #include "control/errands.h"
 #include "control/stream.h"
 
@@ -348,8 +348,7 @@ listener_closed_cb(uv_handle_t *handle)
 void
 control_close(struct control *c)
 {
-    backup_stop(c->node);
-    archive_tasks_stop(c->node);
+    command_groups_stop(c->node);
     errands_end(&c->errands);
     LIST_FOREACH_SAFE (node, &c->clients) {
         client_close(CONTAINER_OF(node, struct client, link));
@@ -384,8 +383,6 @@ control_turn(struct control *c, uint64_t now_ms)
         if (client->stream != NULL && is_stuck(client, now_ms))
             client_close(client);
     }
-    insight_turn(c->node, now_ms);
-    backup_turn(c->node, now_ms);
-    archive_tasks_turn(c->node, now_ms);
+    command_groups_tick(c->node, now_ms);
     errands_turn(&c->errands, now_ms);
 }

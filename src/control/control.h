@@ -112,16 +112,7 @@ void command_wait_batch(struct command *command, uint64_t batch);
  * number is returned. */
 uint64_t command_wait_reply(struct command *command);
 
-/* commands_insight.c: once a turn. */
-void insight_turn(struct node *n, uint64_t now_ms);
-/* commands_backup.c: once a turn; and at the end. */
-void backup_turn(struct node *n, uint64_t now_ms);
-void backup_stop(struct node *n);
-
 /* Runs a command on this node (commands.c). */
 void command_run(struct command *command);
-/* Answers a command for the leader on a node that the others have put out: it is cut
- * off from who could answer, and knows that it is gone (commands_members.c). */
-void command_answer_removed(struct command *command);
 
 #endif

@@ -25,6 +25,7 @@ src_control_libcontrol_a_SOURCES = \
 	src/control/commands_run.c src/control/commands_run.h \
 	src/control/commands_session.c \
 	src/control/commands_settings.c src/control/commands_settings.h \
+	src/control/commands_table.c src/control/commands_table.h \
 	src/control/commands_topic.c src/control/commands_topic.h \
 	src/control/control.c src/control/control.h \
 	src/control/errands.c src/control/errands.h \

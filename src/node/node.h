@@ -22,6 +22,7 @@
 struct archive_task;
 struct archive_thread;
 struct backup;
+struct command_group;
 struct control;
 struct desk;
 struct directory_row;
@@ -52,7 +53,8 @@ struct node {
     struct net *net;
     struct auth *auth;
     struct control *control;
-    struct desk *desk; /* of the admin port */
+    const struct command_group *command_groups; /* The admin commands of this node. */
+    struct desk *desk;                          /* of the admin port */
     struct archive_task *archive_tasks;
     struct backup *backup; /* being taken, or NULL */
     uint32_t origin; /* of what the data directory was restored from; 0: it was not */

@@ -7,6 +7,7 @@
 #include "archive/frame.h"
 #include "auth/known_logins.h"
 #include "base/mem.h"
+#include "control/commands_table.h"
 #include "control/control.h"
 #include "node/members.h"
 #include "node/pages.h"
@@ -373,6 +374,7 @@ node_open(struct config *config, struct trouble *trouble, struct node **ret_node
         st = open_cluster(n);
     if (st == ST_OK)
         st = open_net(n);
+    n->command_groups = COMMAND_GROUPS;
     if (st == ST_OK)
         st = control_open(n, &n->control);
     if (st == ST_OK)

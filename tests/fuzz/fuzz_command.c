@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "control/command.h"
 #include "control/commands_args.h"
+#include "control/commands_table.h"
 #include "control/remote.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -25,10 +26,11 @@ done_cb(void *ctx, struct command *command)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+    static struct node node = {.command_groups = COMMAND_GROUPS};
     struct command_args args;
     if (!utf8_is_valid(slice_of(data, size)))
         return 0;
-    struct command *command = command_new(NULL, done_cb, NULL);
+    struct command *command = command_new(&node, done_cb, NULL);
     if (!remote_read(command, slice_of(data, size)))
         return 0;
     require(command_place(command) == COMMAND_BY_RIGHT);
