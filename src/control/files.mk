@@ -3,6 +3,7 @@ noinst_LIBRARIES += src/control/libcontrol.a
 src_control_libcontrol_a_SOURCES = \
 	src/control/archive_task.c src/control/archive_task.h \
 	src/control/backup_archive.c src/control/backup_archive.h \
+	src/control/backup_archive_format.c src/control/backup_archive_format.h \
 	src/control/backup_file.c src/control/backup_file.h \
 	src/control/caller.c src/control/caller.h \
 	src/control/command.c src/control/command.h \

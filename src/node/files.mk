@@ -10,8 +10,10 @@ src_node_libnode_a_SOURCES = \
 	src/node/members.c src/node/members.h \
 	src/node/memory.c src/node/memory.h \
 	src/node/memory_watch.c \
-	src/node/metrics.c src/node/metrics.h \
+	src/node/metrics.h \
+	src/node/metrics_collect.c \
 	src/node/metrics_json.c \
+	src/node/metrics_ready.c \
 	src/node/metrics_text.c \
 	src/node/metrics_topics.c \
 	src/node/node.c src/node/node.h \

@@ -3,7 +3,7 @@
 #include "archive/disk/folder.h"
 #include "archive/listing.h"
 #include "base/crc32c.h"
-#include "control/backup_archive.h"
+#include "control/backup_archive_format.h"
 #include "server/backup_load.h"
 
 #include <errno.h>
