@@ -36,4 +36,10 @@ void admin_bury_damaged(struct broker *b, struct part *part);
 /* Live statistics are pushed to it so often; 0: no more. */
 void admin_subscribe(struct broker *b, struct client *c, uint32_t secs);
 
+/* Administrators: redrive and purge. */
+
+struct request;
+
+void admin_bulk(struct broker *b, struct client *c, struct request *r);
+
 #endif

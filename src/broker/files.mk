@@ -3,7 +3,6 @@ noinst_LIBRARIES += src/broker/libbroker.a
 src_broker_libbroker_a_SOURCES = \
 	src/broker/access.c src/broker/access.h \
 	src/broker/admin.c src/broker/admin.h \
-	src/broker/admin_bulk.c src/broker/admin_bulk.h \
 	src/broker/admin_read.c src/broker/admin_read.h \
 	src/broker/archive.h \
 	src/broker/attach.c \

@@ -10,7 +10,6 @@ src_control_libcontrol_a_SOURCES = \
 	src/control/commands.c src/control/commands.h \
 	src/control/commands_admin.c \
 	src/control/commands_archive.c \
-	src/control/commands_archive_read.c \
 	src/control/commands_args.c src/control/commands_args.h \
 	src/control/commands_backup.c \
 	src/control/commands_bulk.c src/control/commands_bulk.h \

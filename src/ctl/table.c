@@ -3,7 +3,6 @@
 
 #include "ctl/node/commands.h"
 #include "ctl/queue/admin.h"
-#include "ctl/queue/commands.h"
 #include "ctl/queue/context.h"
 #include "ctl/run.h"
 

@@ -4,7 +4,8 @@ src_gateway_libgateway_a_SOURCES = \
 	src/gateway/channel.c src/gateway/channel.h \
 	src/gateway/frame.c src/gateway/frame.h \
 	src/gateway/gateway.c src/gateway/gateway.h \
-	src/gateway/guest.c src/gateway/inside.h \
-	src/gateway/hub.c src/gateway/hub.h src/gateway/hub_speak.c src/gateway/spoke.h \
+	src/gateway/guest.c \
+	src/gateway/hub.c src/gateway/hub.h \
+	src/gateway/inside.h \
 	src/gateway/loans.c src/gateway/loans.h \
 	src/gateway/recover.c

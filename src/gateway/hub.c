@@ -4,9 +4,72 @@
 
 #include "base/mem.h"
 #include "broker/gateways.h"
-#include "gateway/spoke.h"
+#include "gateway/channel.h"
+#include "parcel/call.h"
 
 #include <stdio.h>
+
+/* Another node. */
+struct spoke {
+    uint64_t peer;    /* 0: this place is free */
+    uint64_t lost_ms; /* when its link went down, and its process may live; else 0 */
+    bool is_up;
+    /* In a reign: */
+    bool is_near;    /* requests wait for its attaches */
+    bool is_awaited; /* and sessions do */
+    uint64_t serial; /* of its last channel */
+    /* While that is open: */
+    uint16_t origin;   /* else 0 */
+    bool is_over;      /* it is to be given up as soon as the broker takes events */
+    bool is_paused;    /* it has missed its heartbeats and gets no new deliveries */
+    uint64_t grace_ms; /* heartbeats before this time do not count as missed */
+    bool keeps_up;     /* with changes of queues */
+    uint64_t gateway;
+    uint64_t attaches;
+    uint64_t applied;
+    uint64_t heard_ms;
+    struct bytes
+        probed; /* clients of it that were asked for a sign of life; 8 bytes each */
+    uint64_t probed_ms; /* the first of them */
+    uint64_t doubt_ms;  /* when its link went down, unless it was heard since; or 0 */
+    struct channel channel;
+};
+
+/* What has left the broker, and how far that reaches. */
+struct saying {
+    uint64_t index;
+    uint64_t batch;
+};
+
+struct hub {
+    struct hub_options options;
+    struct spoke spokes[LIMIT_PEERS];
+    size_t turn;         /* the spoke whose requests are taken */
+    uint16_t own_origin; /* 0: no reign */
+    uint64_t reign;
+    uint64_t term;
+    uint64_t last_serial;
+    uint64_t began_ms;
+    uint64_t turn_ms;
+    bool is_gathering;
+    bool is_awaiting;
+    uint64_t config_version;
+    uint64_t awaited;       /* as in struct gateway_head */
+    uint64_t held_until_ms; /* 0: nothing is held */
+    struct mail_chain held;
+    struct saying held_to;
+    struct saying spoken;
+    uint64_t committed;
+    struct list releases; /* call_new_release() requests that wait for the broker */
+};
+
+/* If the parcel is a reply with leased messages, makes it an empty reply and queues their release.
+ * The parcel is borrowed, and must never have been sent. */
+void hub_revoke_reply(struct hub *h, struct parcel *parcel);
+
+#define EACH_SPOKE(s, h)                                                               \
+    for (__typeof__(&(h)->spokes[0]) s = (h)->spokes; s < (h)->spokes + LIMIT_PEERS;   \
+         s++)
 
 #define GATHER_PART 4 /* of the election timeout: requests wait so long for attaches */
 
@@ -423,4 +486,168 @@ hub_has_requests(const struct hub *h)
             return true;
     return !list_is_empty(&h->releases) ||
            gateway_has_next(h->options.own, h->is_gathering);
+}
+
+/* Hub: what the broker lets out, on its way to the gateways. */
+
+#define SPREAD_PART                                                                    \
+    2 /* of the election timeout: a change of queues is held so long at most */
+
+static void
+note_probe(const struct hub *h, struct spoke *s, uint64_t conn)
+{
+    if (s->probed.size == 0)
+        s->probed_ms = h->turn_ms;
+    bytes_put_u64(&s->probed, conn); /* bound: the logins of LIMIT_PROBE_MS */
+}
+
+void
+hub_revoke_reply(struct hub *h, struct parcel *parcel)
+{
+    struct call *release = call_new_release(parcel);
+    if (release == NULL)
+        return;
+    list_push_back(&h->releases, &release->parcel.in_queue);
+    call_clear_answer(CONTAINER_OF(parcel, struct call, parcel));
+}
+
+void
+hub_give(struct hub *h, struct parcel *parcel)
+{
+    if (parcel->origin == h->own_origin && h->own_origin != 0) {
+        gateway_give(h->options.own, parcel);
+        return;
+    }
+    EACH_SPOKE (s, h) {
+        if (s->origin != parcel->origin || s->origin == 0)
+            continue;
+        if (parcel->kind == PARCEL_PROBE)
+            note_probe(h, s, parcel->conn);
+        if (s->is_paused) /* the reply was waiting for its commit */
+            hub_revoke_reply(h, parcel);
+        channel_put(&s->channel, parcel);
+        return;
+    }
+    hub_revoke_reply(h, parcel);
+    parcel_free(parcel);
+}
+
+static bool
+is_for_node(const struct parcel *parcel)
+{
+    return parcel->origin == 0 ||
+           (parcel->kind == PARCEL_ADMIN &&
+            CONTAINER_OF(parcel, const struct request, parcel)->admin->remote.caller !=
+                NULL);
+}
+
+/* Who has not applied the change in time is not waited for again before it has. */
+static bool
+is_spread(struct hub *h, uint64_t now_ms)
+{
+    EACH_SPOKE (s, h) {
+        if (s->origin == 0 || s->is_over || !s->keeps_up || s->applied >= h->awaited)
+            continue;
+        if (now_ms < h->held_until_ms &&
+            now_ms < s->heard_ms + h->options.election_ms / SPREAD_PART)
+            return false;
+        s->keeps_up = false;
+    }
+    return true;
+}
+
+/* False: it is held still. */
+static bool
+let_out(struct hub *h, uint64_t now_ms, struct mail_chain *out)
+{
+    if (h->held_until_ms != 0 && !is_spread(h, now_ms))
+        return false;
+    for (struct mail *mail = h->held.first, *next; mail != NULL; mail = next) {
+        struct parcel *parcel = CONTAINER_OF(mail, struct parcel, mail);
+        next = mail->next;
+        if (is_for_node(parcel))
+            mail_chain_add(out, mail);
+        else
+            hub_give(h, parcel);
+    }
+    h->held = (struct mail_chain){NULL, NULL};
+    h->held_until_ms = 0;
+    h->spoken = h->held_to;
+    gateway_spoken(h->options.own, h->spoken.index);
+    return true;
+}
+
+static void
+take_effects(struct hub *h, uint64_t committed, uint64_t now_ms)
+{
+    struct broker *b = h->options.broker;
+    broker_take_parcels(b, &h->held);
+    h->held_to = (struct saying){committed, broker_committed_batch(b)};
+    if (h->config_version == broker_config_version(b))
+        return;
+    h->config_version = broker_config_version(b);
+    h->awaited = committed;
+    h->held_until_ms = now_ms + h->options.election_ms / SPREAD_PART;
+    EACH_SPOKE (s, h)
+        s->channel.is_due = true;
+}
+
+void
+hub_flush(struct hub *h, uint64_t committed, uint64_t now_ms, struct mail_chain *out)
+{
+    if (committed != 0 && (h->held_until_ms == 0 || let_out(h, now_ms, out))) {
+        take_effects(h, committed, now_ms);
+        (void)let_out(h, now_ms, out);
+    }
+    if (committed > h->committed)
+        h->committed = committed;
+    struct gateway_head head = {.type = GATEWAY_DOWN,
+                                .reign = h->reign,
+                                .term = h->term,
+                                .commit = h->committed,
+                                .spoken = h->spoken.index,
+                                .awaited = h->awaited};
+    EACH_SPOKE (s, h) {
+        head.serial = s->serial;
+        if (s->origin != 0)
+            channel_flush(&s->channel, &head, now_ms);
+    }
+}
+
+/* A leader turns often by itself, and that is enough for the ends of waits. */
+uint64_t
+hub_deadline(const struct hub *h)
+{
+    uint64_t at_ms = UINT64_MAX;
+    EACH_SPOKE (s, h)
+        if (s->origin != 0 && channel_deadline(&s->channel) < at_ms)
+            at_ms = channel_deadline(&s->channel);
+    return at_ms;
+}
+
+bool
+hub_holds(const struct hub *h, uint64_t batch)
+{
+    bool is_changed = h->config_version != broker_config_version(h->options.broker);
+    bool has_channel = false;
+    EACH_SPOKE (s, h)
+        has_channel = has_channel || s->origin != 0;
+    return has_channel && batch > h->spoken.batch &&
+           (is_changed || h->held_until_ms != 0);
+}
+
+bool
+hub_origin(const struct hub *h,
+           uint64_t peer,
+           uint16_t *ret_origin,
+           uint64_t *ret_gateway)
+{
+    EACH_SPOKE (s, h) {
+        if (s->peer != peer || s->origin == 0 || s->is_over)
+            continue;
+        *ret_origin = s->origin;
+        *ret_gateway = s->gateway;
+        return true;
+    }
+    return false;
 }

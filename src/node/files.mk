@@ -3,7 +3,6 @@ noinst_LIBRARIES += src/node/libnode.a
 src_node_libnode_a_SOURCES = \
 	src/node/certificates.c src/node/certificates.h \
 	src/node/config.c src/node/config.h \
-	src/node/config_complete.c \
 	src/node/directory.c src/node/directory.h \
 	src/node/disk.c \
 	src/node/keyring.c src/node/keyring.h \
@@ -15,7 +14,6 @@ src_node_libnode_a_SOURCES = \
 	src/node/metrics_json.c \
 	src/node/metrics_ready.c \
 	src/node/metrics_text.c \
-	src/node/metrics_topics.c \
 	src/node/node.c src/node/node.h \
 	src/node/notify.c src/node/notify.h \
 	src/node/pages.c src/node/pages.h \

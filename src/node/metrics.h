@@ -16,7 +16,6 @@
 #include "replica/replica.h"
 
 struct node;
-struct prom;
 
 /* --- what the core thread watches --- */
 
@@ -116,8 +115,6 @@ const char *metrics_not_ready(const struct metrics *m);
 void metrics_text(const struct metrics *m,
                   const struct process_status *process,
                   struct bytes *out);
-/* A part of it. */
-void metrics_put_topics(struct prom *p, const struct metrics *m);
 /* The document of /status. */
 void metrics_json(const struct metrics *m, struct bytes *out);
 

@@ -11,10 +11,11 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/events.c src/queue/events.h \
 	src/queue/format_version.c src/queue/format_version.h \
 	src/queue/history.c src/queue/history.h \
-	src/queue/image.c src/queue/image.h src/queue/image_format.h \
+	src/queue/image.c src/queue/image.h \
+	src/queue/image_format.h \
 	src/queue/image_loader.c \
-	src/queue/image_message.c src/queue/image_message.h \
-	src/queue/journal.c src/queue/journal.h src/queue/journal_notes.h \
+	src/queue/journal.c src/queue/journal.h \
+	src/queue/journal_notes.h \
 	src/queue/keys.c src/queue/keys.h \
 	src/queue/leased.c src/queue/leased.h \
 	src/queue/login.h \
@@ -24,15 +25,12 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/model.h \
 	src/queue/move.c src/queue/move.h \
 	src/queue/place.c src/queue/place.h \
-	src/queue/place_queue.c \
 	src/queue/pool.c \
 	src/queue/record.c src/queue/record.h \
 	src/queue/record_check.c src/queue/record_check.h \
-	src/queue/record_decode.c \
 	src/queue/record_fields.h \
 	src/queue/record_skip.c src/queue/record_skip.h \
 	src/queue/returning.c \
-	src/queue/rollback.c \
 	src/queue/run.c src/queue/run.h \
 	src/queue/salvage.c src/queue/salvage.h \
 	src/queue/session.c \
@@ -42,7 +40,8 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/state_check.c \
 	src/queue/subscription.c src/queue/subscription.h \
 	src/queue/sweep.c src/queue/sweep.h \
-	src/queue/topic.c src/queue/topic.h src/queue/topic_fields.h \
+	src/queue/topic.c src/queue/topic.h \
+	src/queue/topic_fields.h \
 	src/queue/trail.c src/queue/trail.h \
 	src/queue/verbs.h \
 	src/queue/waiting.c src/queue/waiting.h

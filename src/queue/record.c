@@ -11,6 +11,7 @@
 #include "queue/record_check.h"
 #include "queue/run.h"
 #include "queue/subscription.h"
+#include "queue/topic.h"
 
 #include <assert.h>
 #include <string.h>
@@ -408,4 +409,413 @@ entry_add(struct bytes *out, const struct record *record)
     put_record(out, record);
     assert(!decodes_always || decodes_from(out, record_at));
     put_u32(out->data + 4, entry_count(out) + 1);
+}
+
+/* Records, decoding: entries come from disks and peers, so nothing here asserts on
+ * them.
+ *
+ * This file checks only the encoding: a record is rejected if it is too short, too long or
+ * not in its canonical form. The values are checked by record_is_valid(). */
+
+enum status
+entry_open(struct entry_reader *r, struct slice entry)
+{
+    struct reader in = reader_of(entry);
+    uint8_t sync = read_u8(&in);
+    uint8_t version = read_u8(&in);
+    uint16_t reserved = read_u16(&in);
+    uint32_t count = read_u32(&in);
+    uint64_t stamp_ms = read_u64(&in);
+    if (in.bad)
+        return ST_CORRUPT;
+    if (version != RECORD_VERSION)
+        return ST_VERSION;
+    if (sync > 1 || reserved != 0 || stamp_ms >= RECORD_TIME_LIMIT)
+        return ST_CORRUPT;
+    *r = (struct entry_reader){
+        .reader = in, .stamp_ms = stamp_ms, .left = count, .is_sync = sync == 1};
+    return ST_OK;
+}
+
+static void
+read_id(struct reader *r, struct uuid *id)
+{
+    read_copy(r, id->b, UUID_SIZE);
+}
+
+void
+login_secret_decode(struct reader *r, struct login_secret *ret_login)
+{
+    memset(ret_login, 0, sizeof *ret_login);
+    ret_login->username_size = read_u8(r);
+    if (ret_login->username_size > LIMIT_USERNAME_BYTES) {
+        ret_login->username_size = 0;
+        r->bad = true;
+        return;
+    }
+    read_copy(r, ret_login->username, ret_login->username_size);
+    read_copy(r, ret_login->salt, LOGIN_SALT_BYTES);
+    read_copy(r, ret_login->hash, LOGIN_HASH_BYTES);
+    ret_login->n = read_u32(r);
+    ret_login->r = read_u16(r);
+    ret_login->p = read_u16(r);
+}
+
+static enum status
+get_create(struct reader *r, struct record_queue_create *create)
+{
+    uint8_t tier = read_u8(r);
+    uint8_t name_size = read_u8(r);
+    create->name = read_slice(r, name_size);
+    if (r->bad || tier > TIER_DEV) /* The tier selects the default settings. */
+        return ST_CORRUPT;
+    create->tier = (enum queue_tier)tier;
+    enum status status = settings_get(r, create->tier, create->settings);
+    if (status != ST_OK)
+        return status;
+    for (int i = 0; i < ROLE_COUNT; i++)
+        login_secret_decode(r, &create->logins[i]);
+    return ST_OK;
+}
+
+static void
+get_login(struct reader *r, struct record_login_set *set)
+{
+    uint8_t first = read_u8(r);
+    uint8_t role = first & (RECORD_LOGIN_KEEPS - 1);
+    set->role = (enum login_role)role;
+    login_secret_decode(r, &set->login);
+    set->keep_until_ms = 0;
+    if ((first & RECORD_LOGIN_KEEPS) == 0)
+        return;
+    set->keep_until_ms = read_u64(r);
+    if (set->keep_until_ms == 0)
+        r->bad = true;
+}
+
+static enum status
+get_settings(struct reader *r, struct record_settings_set *set)
+{
+    uint8_t count = read_u8(r);
+    if (count > SETTING_COUNT)
+        return ST_CORRUPT;
+    set->count = count;
+    for (uint32_t i = 0; i < count; i++) {
+        uint8_t id = read_u8(r);
+        if (id >= SETTING_COUNT)
+            return r->bad ? ST_CORRUPT : ST_VERSION;
+        set->items[i].id = (enum setting_id)id;
+        set->items[i].value = read_u64(r);
+    }
+    return ST_OK;
+}
+
+/* The last field, if it is there. */
+static uint64_t
+get_dead_order(struct reader *r)
+{
+    if (r->bad || reader_left(r) == 0)
+        return 0;
+    uint64_t order = read_u64(r);
+    if (order == 0)
+        r->bad = true;
+    return order;
+}
+
+static void
+get_session(struct reader *r, enum record_type type, struct record_session *session)
+{
+    session->session = read_u64(r);
+    if (type == RECORD_SESSION_OPEN || type == RECORD_SESSION_RESUME)
+        read_id(r, &session->id);
+    if (type == RECORD_SESSION_OPEN || type == RECORD_SESSION_RESUME ||
+        type == RECORD_SESSION_CAPACITY)
+        session->capacity = read_u32(r);
+    if (type == RECORD_SESSION_END || type == RECORD_SESSION_CLOSE) {
+        session->order = read_u64(r);
+        session->dead_order = get_dead_order(r);
+    }
+}
+
+static void
+get_message(struct reader *r, enum record_type type, struct record_message *message)
+{
+    read_id(r, &message->id);
+    if (type == RECORD_ASSIGN)
+        message->session = read_u64(r);
+    if (type == RECORD_RELEASE || type == RECORD_REDRIVE)
+        message->order = read_u64(r);
+    if (type == RECORD_NACK || type == RECORD_MOVE_TO_DLQ)
+        message->dead_order = get_dead_order(r);
+}
+
+static void
+get_lease(struct reader *r, struct record_lease *lease)
+{
+    read_id(r, &lease->id);
+    lease->lease = read_u32(r);
+    lease->until_ms = read_u64(r);
+}
+
+static void
+get_leases_over(struct reader *r, struct record_leases_over *over)
+{
+    over->count = read_u32(r);
+    over->order = read_u64(r);
+    over->dead_order = get_dead_order(r);
+}
+
+static void
+get_return(struct reader *r, struct record_return *back)
+{
+    read_id(r, &back->id);
+    back->is_unseen = read_u8(r);
+    back->ready_ms = read_u64(r);
+    back->order = read_u64(r);
+    back->dead_order = get_dead_order(r);
+}
+
+static void
+get_sweep(struct reader *r, enum record_type type, struct record_sweep *sweep)
+{
+    sweep->is_redrive = type == RECORD_REDRIVE_SOME;
+    read_id(r, &sweep->first);
+    read_id(r, &sweep->last);
+    sweep->count = read_u32(r);
+    sweep->places = read_u8(r);
+    sweep->reasons = read_u8(r);
+    uint8_t key_size = read_u8(r);
+    sweep->before_ms = read_u64(r);
+    sweep->order = sweep->is_redrive ? read_u64(r) : 0;
+    sweep->key = read_slice(r, key_size);
+}
+
+enum status
+topic_read_message(struct slice *bytes, struct record_publish *ret_publish)
+{
+    struct reader r = reader_of(*bytes);
+    uint8_t type = read_u8(&r);
+    uint32_t size = read_u32(&r);
+    if (!r.bad && (type != RECORD_PUBLISH || size > LIMIT_ENTRY_BYTES))
+        return ST_CORRUPT;
+    struct slice fields = read_slice(&r, size);
+    if (r.bad)
+        return ST_AGAIN;
+    struct reader in = reader_of(fields);
+    if (read_u32(&in) == 0 ||
+        record_publish_get(&in, fields.data, ret_publish) != ST_OK ||
+        !reader_done(&in) || !record_publish_is_valid(ret_publish) ||
+        !ret_publish->place.is_archived)
+        return ST_CORRUPT;
+    *bytes = slice_of(r.at, reader_left(&r));
+    return ST_OK;
+}
+
+static void
+get_feed(struct reader *r, struct record_feed *feed)
+{
+    read_id(r, &feed->run);
+    feed->cursor = cursor_decode(r);
+    feed->order = read_u64(r);
+    feed->count = read_u32(r);
+    feed->messages = read_slice(r, reader_left(r));
+}
+
+/* Returns the time of the row in seconds. */
+static uint64_t
+get_row(struct reader *r, uint64_t *columns, int count)
+{
+    uint64_t at_secs = read_u64(r);
+    for (int i = 0; i < count; i++)
+        columns[i] = read_u64(r);
+    return at_secs;
+}
+
+static void
+get_receipts(struct reader *r, struct record_receipts *receipts)
+{
+    receipts->gateway = read_u64(r);
+    receipts->items = read_slice(r, reader_left(r));
+}
+
+static enum status
+get_fields(struct reader *r, const uint8_t *fields, struct record *record)
+{
+    switch (record->type) {
+    case RECORD_NOOP:
+    case RECORD_QUEUE_DELETE:
+    case RECORD_TOPIC_MAKE:
+        return ST_OK;
+    case RECORD_EPOCH:
+        record->leader = read_u64(r);
+        return ST_OK;
+    case RECORD_FORMAT_VERSION:
+        record->format_version = read_u32(r);
+        return ST_OK;
+    case RECORD_EVENT:
+        events_decode(r, &record->event);
+        return ST_OK;
+    case RECORD_RECEIPTS:
+        get_receipts(r, &record->receipts);
+        return ST_OK;
+    case RECORD_ACCESS_SET:
+        access_decode(r, &record->access);
+        return ST_OK;
+    case RECORD_ACCESS_DELETE:
+        access_id_decode(r, &record->access.id);
+        return ST_OK;
+    case RECORD_QUEUE_CREATE:
+        return get_create(r, &record->create);
+    case RECORD_LOGIN_SET:
+        get_login(r, &record->login);
+        return ST_OK;
+    case RECORD_SETTINGS_SET:
+        return get_settings(r, &record->settings);
+    case RECORD_PUBLISH:
+        return record_publish_get(r, fields, &record->publish);
+    case RECORD_ASSIGN:
+    case RECORD_ACK:
+    case RECORD_NACK:
+    case RECORD_DELETE:
+    case RECORD_MOVE_TO_DLQ:
+    case RECORD_DLQ_DELETE:
+    case RECORD_RELEASE:
+    case RECORD_REDRIVE:
+        get_message(r, record->type, &record->message);
+        return ST_OK;
+    case RECORD_SESSION_OPEN:
+    case RECORD_SESSION_RESUME:
+    case RECORD_SESSION_CAPACITY:
+    case RECORD_SESSION_SAVE:
+    case RECORD_SESSION_END:
+    case RECORD_SESSION_RECEIVED:
+    case RECORD_SESSION_CLOSE:
+    case RECORD_SESSION_ATTACH:
+        get_session(r, record->type, &record->session);
+        return ST_OK;
+    case RECORD_LINK_OPEN:
+        get_session(r, RECORD_SESSION_OPEN, &record->session);
+        return ST_OK;
+    case RECORD_REASON:
+        read_id(r, &record->reason.id);
+        record->reason.text = read_slice(r, reader_left(r));
+        return ST_OK;
+    case RECORD_REDRIVE_SOME:
+    case RECORD_PURGE:
+        get_sweep(r, record->type, &record->sweep);
+        return ST_OK;
+    case RECORD_LEASE:
+    case RECORD_EXTEND:
+        get_lease(r, &record->lease);
+        return ST_OK;
+    case RECORD_LEASES_OVER:
+        get_leases_over(r, &record->over);
+        return ST_OK;
+    case RECORD_RETURN:
+        get_return(r, &record->back);
+        return ST_OK;
+    case RECORD_DEDUPS_FORGET:
+    case RECORD_TOPIC_TRIM:
+        record->count = read_u32(r);
+        return ST_OK;
+    case RECORD_RUN_SET:
+        run_decode(r, &record->run);
+        return ST_OK;
+    case RECORD_RUN_STEP:
+        read_id(r, &record->step.id);
+        record->step.moves = read_slice(r, reader_left(r));
+        return ST_OK;
+    case RECORD_SUBSCRIPTION_SET:
+        subscription_decode(r, &record->subscription);
+        return ST_OK;
+    case RECORD_FEED:
+        get_feed(r, &record->feed);
+        return ST_OK;
+    case RECORD_STATS_ROW:
+        record->stats.at_secs = get_row(r, record->stats.columns, STATS_COLUMNS);
+        return ST_OK;
+    case RECORD_USAGE_ROW:
+        record->usage.at_secs = get_row(r, record->usage.columns, USAGE_COLUMNS);
+        record->usage.has_ipv4 = read_u8(r);
+        return ST_OK;
+    case RECORD_HISTORY_TRIM:
+        record->before_day = read_u64(r);
+        record->trim_usage = read_u8(r);
+        return ST_OK;
+    case RECORD_TYPE_COUNT:
+        break;
+    }
+    return ST_VERSION;
+}
+
+/* Handles a type byte that is not a known type. A skipped record becomes a NOOP. */
+static enum status
+pass_skipped(struct entry_reader *r, uint8_t type, struct record *ret_record)
+{
+    if (type <= RECORD_SKIPPED || type >= RECORD_SKIPPED + RECORD_TYPE_COUNT)
+        return ST_VERSION;
+    r->left--;
+    ret_record->type = RECORD_NOOP;
+    ret_record->queue = 0;
+    return ST_OK;
+}
+
+enum status
+entry_next(struct entry_reader *r, struct record *ret_record)
+{
+    if (r->reader.bad)
+        return ST_CORRUPT;
+    if (r->left == 0)
+        return reader_done(&r->reader) ? ST_NOTFOUND : ST_CORRUPT;
+    uint8_t type = read_u8(&r->reader);
+    uint32_t size = read_u32(&r->reader);
+    struct slice fields = read_slice(&r->reader, size);
+    if (r->reader.bad)
+        return ST_CORRUPT;
+    if (type == 0 || type >= RECORD_TYPE_COUNT)
+        return pass_skipped(r, type, ret_record);
+    struct reader in = reader_of(fields);
+    ret_record->type = (enum record_type)type;
+    ret_record->queue = read_u32(&in);
+    if (in.bad)
+        return ST_CORRUPT;
+    enum status status = get_fields(&in, fields.data, ret_record);
+    if (status != ST_OK)
+        return status;
+    if (!reader_done(&in) || !record_is_valid(ret_record))
+        return ST_CORRUPT;
+    r->left--;
+    return ST_OK;
+}
+
+bool
+entry_next_of(struct entry_reader *r, enum record_type type, struct slice *ret_fields)
+{
+    const uint8_t *at = r->reader.at;
+    for (; r->left > 0 && r->reader.end - at >= RECORD_HEAD_BYTES; r->left--) {
+        struct slice fields = slice_of(at + RECORD_HEAD_BYTES, get_u32(at + 1));
+        if (fields.size > (size_t)(r->reader.end - fields.data))
+            break;
+        if (*at == type) {
+            r->reader.at = slice_end(fields);
+            r->left--;
+            *ret_fields = fields;
+            return true;
+        }
+        at = slice_end(fields);
+    }
+    r->left = 0;
+    return false;
+}
+
+bool
+entry_next_receipts(struct entry_reader *r, struct record_receipts *ret_receipts)
+{
+    struct slice fields;
+    if (!entry_next_of(r, RECORD_RECEIPTS, &fields))
+        return false;
+    struct reader in = reader_of(fields);
+    (void)read_u32(&in); /* no queue */
+    get_receipts(&in, ret_receipts);
+    return true;
 }

@@ -11,7 +11,6 @@
 #include "broker/inside.h"
 #include "checker.h"
 #include "gateway/inside.h"
-#include "gateway/spoke.h"
 #include "pull.h"
 #include "words.h"
 

@@ -39,4 +39,18 @@ enum ctl_exit ctl_cert_node(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_cert_client_tls(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_cert_show(const struct options *o, int argc, char **argv);
 
+/* Commands that publish and subscribe, as the table calls them; argv is what follows
+ * the noun. Those of administrators are in ctl/queue/admin.h, contexts in context.h. */
+
+enum ctl_exit ctl_pub(const struct options *o, int argc, char **argv);
+enum ctl_exit ctl_sub(const struct options *o, int argc, char **argv);
+enum ctl_exit ctl_bench(const struct options *o, int argc, char **argv);
+
+/* Appends a publish request made of options; cmd: the administrator's command.
+ * Without --binary body must be valid UTF-8. */
+void publish_text(const struct options *o,
+                  const char *cmd,
+                  struct slice body,
+                  struct bytes *out);
+
 #endif

@@ -8,7 +8,7 @@
 #include "ctl/cli/exit.h"
 #include "ctl/cli/nearest.h"
 #include "ctl/cli/terminal.h"
-#include "ctl/queue/commands.h"
+#include "ctl/node/commands.h"
 #include "ctl/queue/login.h"
 
 #include <stdlib.h>

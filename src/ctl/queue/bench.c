@@ -4,8 +4,8 @@
 #include "base/mem.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
+#include "ctl/node/commands.h"
 #include "ctl/queue/admin.h"
-#include "ctl/queue/commands.h"
 #include "ctl/queue/login.h"
 
 #include <poll.h>

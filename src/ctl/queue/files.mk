@@ -1,7 +1,6 @@
 # Commands for those who use a queue: logins and contexts, publish, subscribe, what administrators ask.
 noinst_LIBRARIES += src/ctl/queue/libqueue.a
 src_ctl_queue_libqueue_a_SOURCES = \
-	src/ctl/queue/commands.h \
 	src/ctl/queue/admin.c src/ctl/queue/admin.h \
 	src/ctl/queue/admin_bulk.c \
 	src/ctl/queue/admin_list.c \

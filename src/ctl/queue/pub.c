@@ -3,7 +3,7 @@
 #include "base/text.h"
 #include "client/message.h"
 #include "client/publisher.h"
-#include "ctl/queue/commands.h"
+#include "ctl/node/commands.h"
 #include "ctl/queue/library.h"
 #include "parcel/failure.h"
 

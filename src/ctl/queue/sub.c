@@ -1,7 +1,7 @@
 /* sub: prints messages and acknowledges them, for as long as somebody wants them. */
 #include "base/text.h"
 #include "ctl/cli/interrupt.h"
-#include "ctl/queue/commands.h"
+#include "ctl/node/commands.h"
 #include "ctl/queue/library.h"
 
 #include <errno.h>
