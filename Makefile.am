@@ -22,36 +22,37 @@ CLEANFILES =
 # order that the layering allows. Arrows point down only.
 BASE_LIBS = src/base/libbase.a $(YAJL_LIBS) $(OPENSSL_LIBS)
 QUEUE_LIBS = src/queue/libqueue.a $(BASE_LIBS)
-PARCEL_LIBS = src/parcel/libparcel.a $(QUEUE_LIBS)
-BROKER_LIBS = src/broker/libbroker.a $(PARCEL_LIBS)
-PROTOCOL_LIBS = src/protocol/websocket/libwebsocket.a src/protocol/content/libcontent.a src/wire/libwire.a $(PARCEL_LIBS) $(ZLIB_LIBS)
-HTTP_LIBS = src/protocol/http/libhttp.a src/protocol/content/libcontent.a src/wire/libwire.a $(PARCEL_LIBS) $(EXPAT_LIBS)
-AMQP_LIBS = src/protocol/amqp/libamqp.a src/protocol/content/libcontent.a src/wire/libwire.a $(PARCEL_LIBS)
+RPC_LIBS = src/rpc/librpc.a $(QUEUE_LIBS)
+BROKER_LIBS = src/broker/libbroker.a $(RPC_LIBS)
+WEBSOCKET_LIBS = src/protocol/websocket/libwebsocket.a src/protocol/http/libhttp.a src/protocol/content/libcontent.a src/protocol/libprotocol.a $(RPC_LIBS) $(ZLIB_LIBS)
+HTTP_LIBS = src/protocol/http/libhttp.a src/protocol/content/libcontent.a src/protocol/libprotocol.a $(RPC_LIBS) $(EXPAT_LIBS)
+AMQP_LIBS = src/protocol/amqp/libamqp.a src/protocol/content/libcontent.a src/protocol/libprotocol.a $(RPC_LIBS)
 SMQ_LIBS = src/protocol/smq/libsmq.a $(HTTP_LIBS)
 SQS_LIBS = src/protocol/sqs/libsqs.a $(HTTP_LIBS)
 RLOG_LIBS = raft/librlog.a $(RAFT_LIBS) $(BASE_LIBS)
-DISK_LIBS = raft/offline/liboffline.a raft/disk/libdisk.a $(RLOG_LIBS)
+DISK_LIBS = raft/offline/libraft_offline.a raft/disk/libraft_disk.a $(RLOG_LIBS)
 CLUSTER_LIBS = cluster/libcluster.a $(RLOG_LIBS) $(LIBUV_LIBS)
-ARCHIVE_LIBS = src/archive/disk/libdisk.a src/archive/libarchive.a $(QUEUE_LIBS)
+ARCHIVE_LIBS = src/archive/disk/libarchive_disk.a src/archive/libarchive.a $(QUEUE_LIBS)
 GATEWAY_LIBS = src/gateway/libgateway.a $(BROKER_LIBS)
 REPLICA_LIBS = src/replica/libreplica.a src/gateway/libgateway.a src/archive/libarchive.a raft/librlog.a $(RAFT_LIBS) $(BROKER_LIBS)
-INSIGHT_LIBS = src/insight/libinsight.a src/protocol/content/libcontent.a $(BROKER_LIBS)
-NET_LIBS = src/net/libnet.a $(PROTOCOL_LIBS) $(LIBEVENT_LIBS)
-SERVER_LIBS = src/server/libserver.a src/admin/libadmin.a src/control/libcontrol.a src/node/libnode.a src/insight/libinsight.a src/auth/libauth.a \
-	src/net/libnet.a src/replica/libreplica.a src/gateway/libgateway.a src/archive/disk/libdisk.a src/archive/libarchive.a cluster/libcluster.a \
-	raft/offline/liboffline.a raft/disk/libdisk.a raft/librlog.a $(RAFT_LIBS) \
+DIAGNOSTICS_LIBS = src/diagnostics/libdiagnostics.a src/protocol/content/libcontent.a $(BROKER_LIBS)
+NET_LIBS = src/metrics/libmetrics.a src/net/libnet.a $(WEBSOCKET_LIBS) $(LIBEVENT_LIBS)
+SERVER_LIBS = src/server/libserver.a src/admin/commands/libadmin_commands.a src/admin/libadmin.a src/node/libnode.a src/offline/liboffline.a \
+	src/backup/libbackup.a src/metrics/libmetrics.a src/config/libconfig.a src/diagnostics/libdiagnostics.a src/auth/libauth.a \
+	src/net/libnet.a src/replica/libreplica.a src/gateway/libgateway.a src/archive/disk/libarchive_disk.a src/archive/libarchive.a cluster/libcluster.a \
+	raft/offline/libraft_offline.a raft/disk/libraft_disk.a raft/librlog.a $(RAFT_LIBS) \
 	src/protocol/websocket/libwebsocket.a src/protocol/sqs/libsqs.a src/protocol/smq/libsmq.a \
-	src/protocol/amqp/libamqp.a src/protocol/http/libhttp.a src/protocol/content/libcontent.a src/wire/libwire.a \
-	src/broker/libbroker.a src/parcel/libparcel.a src/queue/libqueue.a src/base/libbase.a \
+	src/protocol/amqp/libamqp.a src/protocol/http/libhttp.a src/protocol/content/libcontent.a src/protocol/libprotocol.a \
+	src/broker/libbroker.a src/rpc/librpc.a src/queue/libqueue.a src/base/libbase.a \
 	$(LIBEVENT_LIBS) $(LIBUV_LIBS) $(OPENSSL_LIBS) $(YAJL_LIBS) $(ZLIB_LIBS) $(INIH_LIBS) $(EXPAT_LIBS)
-CTL_LIBS = src/ctl/libctl.a src/ctl/queue/libqueue.a src/ctl/node/libnode.a src/ctl/cli/libcli.a \
-	src/client/libclient.a src/protocol/http/libhttp.a src/wire/libwire.a src/parcel/libparcel.a $(BASE_LIBS)
+CTL_LIBS = src/ctl/libctl.a src/ctl/commands/libctl_commands.a src/ctl/transport/libctl_transport.a src/ctl/cli/libcli.a \
+	src/client/libclient.a src/protocol/http/libhttp.a src/protocol/libprotocol.a src/rpc/librpc.a $(BASE_LIBS)
 # What a unit test adds to one of the above: $(UNIT_LIBS) comes last.
 
 include $(srcdir)/src/base/files.mk
 include $(srcdir)/src/queue/files.mk
-include $(srcdir)/src/parcel/files.mk
-include $(srcdir)/src/wire/files.mk
+include $(srcdir)/src/rpc/files.mk
+include $(srcdir)/src/protocol/files.mk
 include $(srcdir)/src/broker/files.mk
 include $(srcdir)/src/protocol/content/files.mk
 include $(srcdir)/src/protocol/amqp/files.mk
@@ -69,16 +70,20 @@ include $(srcdir)/src/gateway/files.mk
 include $(srcdir)/src/replica/files.mk
 include $(srcdir)/src/net/files.mk
 include $(srcdir)/src/auth/files.mk
-include $(srcdir)/src/insight/files.mk
+include $(srcdir)/src/diagnostics/files.mk
+include $(srcdir)/src/config/files.mk
+include $(srcdir)/src/metrics/files.mk
+include $(srcdir)/src/backup/files.mk
 include $(srcdir)/src/node/files.mk
-include $(srcdir)/src/control/files.mk
+include $(srcdir)/src/offline/files.mk
 include $(srcdir)/src/console/files.mk
 include $(srcdir)/src/admin/files.mk
+include $(srcdir)/src/admin/commands/files.mk
 include $(srcdir)/src/server/files.mk
 include $(srcdir)/src/client/files.mk
 include $(srcdir)/src/ctl/cli/files.mk
-include $(srcdir)/src/ctl/node/files.mk
-include $(srcdir)/src/ctl/queue/files.mk
+include $(srcdir)/src/ctl/transport/files.mk
+include $(srcdir)/src/ctl/commands/files.mk
 include $(srcdir)/src/ctl/files.mk
 include $(srcdir)/tests/mutants/files.mk
 include $(srcdir)/tests/unit/files.mk

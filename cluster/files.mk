@@ -4,15 +4,15 @@ cluster_libcluster_a_SOURCES = \
 	cluster/address.c cluster/address.h \
 	cluster/cluster.c cluster/cluster.h \
 	cluster/frame.c cluster/frame.h \
+	cluster/frame_reader.c cluster/frame_reader.h \
 	cluster/inbound.c cluster/inbound.h \
-	cluster/intake.c cluster/intake.h \
+	cluster/keepalive.c cluster/keepalive.h \
 	cluster/link.c cluster/link.h \
 	cluster/listener.c cluster/listener.h \
 	cluster/lookup.c cluster/lookup.h \
 	cluster/outq.c cluster/outq.h \
 	cluster/peer.c cluster/peer.h \
-	cluster/pulse.c cluster/pulse.h \
-	cluster/pump.c cluster/pump.h \
+	cluster/refcount.h \
 	cluster/sock.c cluster/sock.h \
 	cluster/tls.c cluster/tls.h \
-	cluster/uses.h
+	cluster/tls_io.c cluster/tls_io.h

@@ -12,10 +12,10 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "cluster/keepalive.h"
 #include "cluster/outq.h"
-#include "cluster/pulse.h"
-#include "cluster/pump.h"
 #include "cluster/sock.h"
+#include "cluster/tls_io.h"
 
 #include <assert.h>
 #include <errno.h>

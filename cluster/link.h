@@ -25,8 +25,8 @@
 #define HF_CLUSTER_LINK_H
 
 #include "cluster/frame.h"
+#include "cluster/refcount.h"
 #include "cluster/tls.h"
-#include "cluster/uses.h"
 #include "raft/rlog.h"
 
 #include <uv.h>

@@ -8,7 +8,7 @@
 #define HF_CLUSTER_LISTENER_H
 
 #include "base/status.h"
-#include "cluster/uses.h"
+#include "cluster/refcount.h"
 
 #include <sys/socket.h>
 #include <uv.h>

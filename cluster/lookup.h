@@ -6,7 +6,7 @@
 #define HF_CLUSTER_LOOKUP_H
 
 #include "cluster/address.h"
-#include "cluster/uses.h"
+#include "cluster/refcount.h"
 
 #include <uv.h>
 

@@ -3,7 +3,7 @@
  * library: every entry's batch is one address that frees to nothing, so that neither
  * side ever copies or frees a payload. */
 #include "base/mem.h"
-#include "raft/rlog_int.h"
+#include "raft/internal.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -1,8 +1,8 @@
 /* The replicated log of one node: opening on what the disk found, time, peers, status.
- * raft/rlog_int.h says which file does what. */
+ * raft/internal.h says which file does what. */
 #include "raft/rlog.h"
 
-#include "raft/rlog_int.h"
+#include "raft/internal.h"
 
 #include "base/mem.h"
 

@@ -22,7 +22,7 @@
  * the others when all stood still, though the leader is well. So it listens first: a
  * follower for E, as if it had just heard its leader; a leader asks all, and gives them
  * E/2. */
-#include "raft/rlog_int.h"
+#include "raft/internal.h"
 
 #include <assert.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* Frames of peers to events. raft/wire.h has checked each frame by itself; here is what
  * depends on our state, and the guards of the input. */
-#include "raft/rlog_int.h"
+#include "raft/internal.h"
 
 #include <assert.h>
 #include <string.h>

@@ -10,7 +10,7 @@
  * R5: what waits between sent and want is only an index range. That is safe because a
  * leader never replaces entries of its own log: the range is dropped when the role or
  * the term changes. */
-#include "raft/rlog_int.h"
+#include "raft/internal.h"
 
 #include "base/mem.h"
 

@@ -10,7 +10,7 @@
  * snapshot is being installed, so nothing is applied, stored or offered. A crash in
  * between starts with the new snapshot, which is in force on the disk.
  */
-#include "raft/rlog_int.h"
+#include "raft/internal.h"
 
 #include <assert.h>
 #include <string.h>

@@ -9,7 +9,7 @@
  *   messages      -> frames
  *   then, outside: role, apply, gate, sync
  */
-#include "raft/rlog_int.h"
+#include "raft/internal.h"
 
 #include <assert.h>
 #include <string.h>

@@ -3,7 +3,7 @@
  * An entry counts as stored when its record's position in the stream is at or below
  * the written mark, or the synced mark when is_sync says so; the stored index is the
  * end of the longest prefix for which every entry counts. */
-#include "raft/rlog_int.h"
+#include "raft/internal.h"
 
 #include <assert.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* Entries of our own: commands, the barrier of a new term, membership changes; and the
  * hand-over of leadership. */
-#include "raft/rlog_int.h"
+#include "raft/internal.h"
 
 #include "base/crc32c.h"
 

@@ -1,7 +1,7 @@
 /* Opening and closing a data directory; completions. */
 #include "raft/disk/disk.h"
 
-#include "raft/disk/inside.h"
+#include "raft/disk/internal.h"
 
 #include "base/log.h"
 #include "base/mem.h"

@@ -1,5 +1,5 @@
 /* Files and directories: names, whole reads and writes, replacement. */
-#include "raft/disk/inside.h"
+#include "raft/disk/internal.h"
 
 #include <errno.h>
 #include <fcntl.h>

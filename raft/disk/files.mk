@@ -1,20 +1,20 @@
 # The data directory of a running node.
-noinst_LIBRARIES += raft/disk/libdisk.a
-raft_disk_libdisk_a_SOURCES = \
-	raft/disk/aside.c \
-	raft/disk/boot.c \
+noinst_LIBRARIES += raft/disk/libraft_disk.a
+raft_disk_libraft_disk_a_SOURCES = \
+	raft/disk/background.c \
 	raft/disk/disk.c raft/disk/disk.h \
 	raft/disk/file.c \
 	raft/disk/format.c raft/disk/format.h \
-	raft/disk/helper.c \
-	raft/disk/image.c \
-	raft/disk/inside.h \
-	raft/disk/picture.c raft/disk/picture.h \
+	raft/disk/internal.h \
+	raft/disk/metadata.c \
 	raft/disk/plan.c \
+	raft/disk/quarantine.c \
 	raft/disk/read.c \
-	raft/disk/repair.c \
+	raft/disk/recovery.c \
 	raft/disk/reserve.c \
 	raft/disk/scan.c \
+	raft/disk/snapshot_read.c raft/disk/snapshot_read.h \
+	raft/disk/snapshot_write.c \
 	raft/disk/sync.c \
 	raft/disk/thread.c \
 	raft/disk/writer.c

@@ -42,7 +42,7 @@ struct record_head {
     uint64_t synced; /* highest record number known to be synced when it was written */
 };
 
-/* A log that was set aside (raft/disk/aside.c), or is that of a new node. In meta, not
+/* A log that was set aside (raft/disk/quarantine.c), or is that of a new node. In meta, not
  * in boot: there are two copies of it, and to forget this would open the restart gate
  * too early. */
 enum disk_rejoin {

@@ -1,6 +1,6 @@
 /* The operations of struct rlog_disk on the real disk. The core thread decides where
  * every record goes (segment, offset) and what is removed; the threads only do it. */
-#include "raft/disk/inside.h"
+#include "raft/disk/internal.h"
 
 #include "base/log.h"
 #include "base/mem.h"

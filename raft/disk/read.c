@@ -1,6 +1,6 @@
 /* Reading entries and snapshot images, on the core thread: one record or one chunk at a
  * time, checked. */
-#include "raft/disk/inside.h"
+#include "raft/disk/internal.h"
 
 #include "base/crc32c.h"
 #include "base/mem.h"

@@ -10,7 +10,7 @@
  * whole again and there is room for two segments, so that it does not flap.
  *
  * Open uses it before the threads run; from then on it is the helper thread's. */
-#include "raft/disk/inside.h"
+#include "raft/disk/internal.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -18,7 +18,7 @@
  *
  * Where there is no other member, a record whose payload is damaged counts all the same
  * when salvage_cb says that only bodies of messages are. */
-#include "raft/disk/inside.h"
+#include "raft/disk/internal.h"
 
 #include "base/crc32c.h"
 #include "base/mem.h"

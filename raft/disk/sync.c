@@ -1,6 +1,6 @@
 /* The syncer thread: one fdatasync at a time, so that the log can be written meanwhile.
  */
-#include "raft/disk/inside.h"
+#include "raft/disk/internal.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -1,5 +1,5 @@
 /* Mail between the threads of a disk, and their starting and stopping. */
-#include "raft/disk/inside.h"
+#include "raft/disk/internal.h"
 
 #include "base/mem.h"
 

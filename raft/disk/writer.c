@@ -8,7 +8,7 @@
  * the first failure nothing is written any more. Only when there is no room does a
  * write wait where it is until there is: a segment has its room from the start, unless
  * the file system cannot allocate or a record is larger than a segment. */
-#include "raft/disk/inside.h"
+#include "raft/disk/internal.h"
 
 #include "base/mem.h"
 

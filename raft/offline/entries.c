@@ -7,7 +7,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "raft/offline/inside.h"
+#include "raft/offline/internal.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -2,7 +2,7 @@
  * the last; while it is, the directory counts as none and making it can be repeated. */
 #include "raft/offline/init.h"
 
-#include "raft/offline/inside.h"
+#include "raft/offline/internal.h"
 
 #include "base/crc32c.h"
 #include "base/mem.h"

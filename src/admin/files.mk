@@ -1,9 +1,17 @@
 # The admin port: the commands of the control socket over HTTPS, and the console's files.
 noinst_LIBRARIES += src/admin/libadmin.a
 src_admin_libadmin_a_SOURCES = \
-	src/admin/desk.c src/admin/desk.h \
-	src/admin/door.c src/admin/door.h \
-	src/admin/embedded.h
+	src/admin/args.c src/admin/args.h \
+	src/admin/authz.c src/admin/authz.h \
+	src/admin/command.c src/admin/command.h \
+	src/admin/dispatch.c src/admin/dispatch.h \
+	src/admin/embedded.h \
+	src/admin/http_api.c src/admin/http_api.h \
+	src/admin/http_dispatch.c src/admin/http_dispatch.h \
+	src/admin/json_request.c src/admin/json_request.h \
+	src/admin/registry.c src/admin/registry.h \
+	src/admin/socket.c src/admin/socket.h \
+	src/admin/stream.c src/admin/stream.h
 nodist_src_admin_libadmin_a_SOURCES = src/admin/embedded.c
 
 embedded_files = src/admin/openapi.json $(console_files)

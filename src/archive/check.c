@@ -1,7 +1,7 @@
 /* Keeper: comparing files with the catalogue. Suspects are checked at once, and so is a
  * segment before its first read. The scrub reads all files slowly, the newest of a topic
  * first: after the start, and again a day after each round. */
-#include "archive/inside.h"
+#include "archive/internal.h"
 #include "base/crc32c.h"
 
 #define SCRUB_BYTES_PER_MS 4096

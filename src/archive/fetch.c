@@ -7,7 +7,7 @@
  * damaged copy never overwrites another.
  *
  * If nobody gives it whole, all are asked again for their copies as they are (merge.c). */
-#include "archive/inside.h"
+#include "archive/internal.h"
 #include "base/crc32c.h"
 
 #define ANSWER_MS     1000

@@ -1,5 +1,5 @@
 /* Jobs: all that passes between the core thread (replica/archiving.h) and the keeper of
- * the archives (archive/keeper.h). The keeper takes them in order, and gives each one
+ * the archives (archive/store.h). The keeper takes them in order, and gives each one
  * back when it is done. */
 #ifndef HF_ARCHIVE_JOB_H
 #define HF_ARCHIVE_JOB_H
@@ -56,7 +56,7 @@ struct archive_view {
 struct archive_report {
     uint64_t file_bytes;
     uint64_t room_bytes; /* how much it could keep, with what it has */
-    uint64_t suspect;    /* segments, by the states of archive/keeper.h */
+    uint64_t suspect;    /* segments, by the states of archive/store.h */
     uint64_t missing;
     uint64_t lost;
 };

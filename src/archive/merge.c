@@ -1,7 +1,7 @@
 /* Keeper: making one segment of copies of which none is whole, as when each node was away for
  * another part of it. A message says where it belongs and has checksums of its own, so it can be
  * found after a gap. Whether the result is right, the catalogue says. */
-#include "archive/inside.h"
+#include "archive/internal.h"
 #include "base/mem.h"
 #include "queue/topic.h"
 

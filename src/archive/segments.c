@@ -1,5 +1,5 @@
 /* Keeper: the segments that it knows of, from files, entries and listings. */
-#include "archive/inside.h"
+#include "archive/internal.h"
 #include "base/mem.h"
 
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* Keeper: from entries to files, and making them durable. The messages that one job has
  * for one segment are one write. */
-#include "archive/inside.h"
+#include "archive/internal.h"
 #include "base/mem.h"
 #include "queue/topic.h"
 

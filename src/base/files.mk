@@ -5,6 +5,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/bytes.c src/base/bytes.h \
 	src/base/calendar.c src/base/calendar.h \
 	src/base/crc32c.c src/base/crc32c.h \
+	src/base/exit_code.h \
 	src/base/file.c src/base/file.h \
 	src/base/heap.c src/base/heap.h \
 	src/base/json.c src/base/json_lexer.h src/base/json_number.c src/base/json_write.c \

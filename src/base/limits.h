@@ -30,7 +30,7 @@
 #define LIMIT_LINKS       250000 /* of all connections */
 #define LIMIT_AUTO_QUEUES (LIMIT_QUEUES / 10 * 9) /* then using a name makes no queue */
 
-/* Access keys (parcel/access.h). */
+/* Access keys (rpc/access.h). */
 #define LIMIT_ACCESS_KEYS         1000
 #define LIMIT_ACCESS_ID_BYTES     64
 #define LIMIT_ACCESS_SECRET_BYTES 64
@@ -96,7 +96,7 @@
 #define LIMIT_PASS_ON_BYTES     (64u << 20) /* durability 0, at a planned hand-over */
 #define LIMIT_ID_AHEAD_MS       2000        /* ids before the last committed stamp */
 
-/* Cluster (the log's own windows are in raft/rlog_int.h). */
+/* Cluster (the log's own windows are in raft/internal.h). */
 #define LIMIT_STAY_MS                                                                  \
     10000                /* clients wait so long for a leader, and it for their node */
 #ifndef LIMIT_LOAN_BYTES /* the simulator has smaller ones */

@@ -1,7 +1,7 @@
 /* Access keys: from the state to what network threads read, and their changes. */
 #include "broker/access.h"
 
-#include "broker/inside.h"
+#include "broker/internal.h"
 #include "broker/operate.h"
 #include "queue/record_check.h"
 #include "queue/subscription.h"

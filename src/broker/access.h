@@ -1,10 +1,10 @@
 /* Access keys: what an operator decides about them, and the set of them that network
- * threads look requests up in (parcel/access.h). */
+ * threads look requests up in (rpc/access.h). */
 #ifndef HF_BROKER_ACCESS_H
 #define HF_BROKER_ACCESS_H
 
-#include "parcel/access.h"
 #include "queue/access.h"
+#include "rpc/access.h"
 
 struct broker;
 

@@ -3,8 +3,8 @@
 #ifndef HF_BROKER_ADMIN_H
 #define HF_BROKER_ADMIN_H
 
-#include "parcel/parcel.h"
 #include "queue/state.h"
+#include "rpc/rpc.h"
 
 struct broker;
 struct client;

@@ -4,11 +4,11 @@
 
 #include "base/mem.h"
 #include "broker/dead_letters.h"
-#include "broker/inside.h"
+#include "broker/internal.h"
+#include "broker/message_history.h"
 #include "broker/stats.h"
-#include "broker/story.h"
-#include "queue/sweep.h"
-#include "queue/trail.h"
+#include "queue/bulk.h"
+#include "queue/message_history.h"
 
 static bool
 is_of_dlq(enum admin_command command)

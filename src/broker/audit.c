@@ -5,14 +5,14 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "broker/events.h"
-#include "broker/inside.h"
+#include "broker/internal.h"
 #include "queue/access.h"
+#include "queue/bulk.h"
 #include "queue/events.h"
-#include "queue/run.h"
+#include "queue/message_history.h"
 #include "queue/subscription.h"
-#include "queue/sweep.h"
+#include "queue/task.h"
 #include "queue/topic.h"
-#include "queue/trail.h"
 
 #include <assert.h>
 #include <string.h>

@@ -3,8 +3,8 @@
 #include "broker/batch.h"
 
 #include "base/mem.h"
-#include "broker/inside.h"
-#include "queue/journal.h"
+#include "broker/internal.h"
+#include "queue/undo.h"
 
 #include <assert.h>
 #include <string.h>

@@ -35,7 +35,7 @@
 #define HF_BROKER_BATCH_H
 
 #include "base/mailbox.h"
-#include "broker/receipts.h"
+#include "broker/reply_log.h"
 #include "queue/state.h"
 
 #define BATCH_HOLD_MS 2

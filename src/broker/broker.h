@@ -20,8 +20,8 @@
 #ifndef HF_BROKER_BROKER_H
 #define HF_BROKER_BROKER_H
 
-#include "parcel/parcel.h"
 #include "queue/state.h"
+#include "rpc/rpc.h"
 
 struct broker;
 
@@ -104,7 +104,7 @@ struct queue_spec {
 enum status broker_create_queue(struct broker *b,
                                 const struct queue_spec *spec,
                                 uint64_t *ret_batch) MUST_USE;
-/* What queues that clients make (parcel/call.h) have, unless they say otherwise. Those
+/* What queues that clients make (rpc/api_request.h) have, unless they say otherwise. Those
  * of the standard tier on the smallest machine until this is called. */
 void broker_set_queue_settings(struct broker *b, const uint64_t *settings);
 /* Its connections are closed; a subscription takes its NAME.dlq along. ST_NOTFOUND,
@@ -215,7 +215,7 @@ void broker_queue_live(const struct broker *b,
                        const struct queue *q,
                        struct queue_live *ret_live);
 uint64_t broker_cluster_time_ms(const struct broker *b);
-/* How many requests were refused with a code (parcel/failure.h), since the broker was
+/* How many requests were refused with a code (rpc/error.h), since the broker was
  * made. */
 uint64_t broker_refusals(const struct broker *b, unsigned code);
 /* Moves when queues, logins or settings have changed for good, before the replies that

@@ -15,11 +15,11 @@
 #include "broker/dead_letters.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
-#include "broker/inside.h"
-#include "broker/part.h"
+#include "broker/internal.h"
+#include "broker/leader_queue.h"
+#include "queue/bulk.h"
+#include "queue/message_history.h"
 #include "queue/record_check.h"
-#include "queue/sweep.h"
-#include "queue/trail.h"
 
 #include <assert.h>
 #include <string.h>

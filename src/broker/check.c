@@ -1,10 +1,10 @@
 /* Check: walks everything the broker keeps and compares it with what it should be. For
- * tests: O(everything). See the invariants in inside.h. */
+ * tests: O(everything). See the invariants in internal.h. */
 #include "broker/broker.h"
 
 #include "broker/dispatch.h"
 #include "broker/expiry.h"
-#include "broker/inside.h"
+#include "broker/internal.h"
 #include "broker/session.h"
 #include "queue/leased.h"
 #include "queue/waiting.h"

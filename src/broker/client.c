@@ -3,7 +3,7 @@
 #include "broker/client.h"
 
 #include "base/mem.h"
-#include "broker/inside.h"
+#include "broker/internal.h"
 #include "broker/link.h"
 #include "broker/session.h"
 #include "broker/timer.h"

@@ -2,7 +2,7 @@
 #ifndef HF_BROKER_CLIENT_H
 #define HF_BROKER_CLIENT_H
 
-#include "parcel/attach.h"
+#include "rpc/reattach.h"
 
 struct broker;
 struct client;

@@ -1,6 +1,6 @@
 /* The broker's view of cluster time, and the ids that are made from it.
  *
- * The cluster clock (replica/timekeeper.h) computes cluster time. The broker receives it
+ * The cluster clock (replica/clock.h) computes cluster time. The broker receives it
  * once per tick, so that all decisions of one tick see the same time.
  *
  * A message id is a version 7 UUID. Its timestamp is cluster time, raised if necessary so

@@ -2,7 +2,7 @@
 #ifndef HF_BROKER_COPY_H
 #define HF_BROKER_COPY_H
 
-#include "parcel/parcel.h"
+#include "rpc/rpc.h"
 
 struct broker;
 struct part;

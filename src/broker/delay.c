@@ -3,7 +3,7 @@
  * once. */
 #include "broker/delay.h"
 
-#include "broker/inside.h"
+#include "broker/internal.h"
 #include "broker/timer.h"
 
 #include <assert.h>

@@ -4,15 +4,15 @@
 #include "broker/dispatch.h"
 
 #include "base/mem.h"
-#include "broker/call.h"
+#include "broker/api.h"
 #include "broker/client.h"
 #include "broker/delay.h"
-#include "broker/effects.h"
 #include "broker/expiry.h"
-#include "broker/inside.h"
+#include "broker/internal.h"
+#include "broker/message_history.h"
+#include "broker/outbox.h"
 #include "broker/settle.h"
-#include "broker/story.h"
-#include "queue/trail.h"
+#include "queue/message_history.h"
 #include "queue/waiting.h"
 
 #include <assert.h>

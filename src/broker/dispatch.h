@@ -7,8 +7,8 @@
 #ifndef HF_BROKER_DISPATCH_H
 #define HF_BROKER_DISPATCH_H
 
-#include "parcel/parcel.h"
 #include "queue/state.h"
+#include "rpc/rpc.h"
 
 struct broker;
 struct client;

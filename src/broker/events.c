@@ -3,9 +3,9 @@
 #include "broker/events.h"
 
 #include "base/mem.h"
-#include "broker/effects.h"
-#include "broker/inside.h"
-#include "broker/rights.h"
+#include "broker/authz.h"
+#include "broker/internal.h"
+#include "broker/outbox.h"
 #include "queue/events.h"
 
 #include <assert.h>

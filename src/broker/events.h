@@ -8,8 +8,8 @@
 #define HF_BROKER_EVENTS_H
 
 #include "base/json.h"
-#include "parcel/access.h"
-#include "parcel/parcel.h"
+#include "rpc/access.h"
+#include "rpc/rpc.h"
 
 #define EVENTS_LISTENERS       256 /* a notice is offered to each */
 #define EVENTS_QUEUE_LISTENERS 16  /* so that one login cannot take all places */

@@ -5,10 +5,10 @@
 #include "broker/admin.h"
 #include "broker/dispatch.h"
 #include "broker/fanout.h"
-#include "broker/inside.h"
+#include "broker/internal.h"
 #include "broker/operate.h"
+#include "queue/bulk.h"
 #include "queue/dedup.h"
-#include "queue/sweep.h"
 
 #include <assert.h>
 

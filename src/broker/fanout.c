@@ -4,8 +4,8 @@
 
 #include "broker/archive.h"
 #include "broker/audit.h"
-#include "broker/feeder.h"
-#include "broker/inside.h"
+#include "broker/backfill.h"
+#include "broker/internal.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
 

@@ -2,7 +2,7 @@
 #ifndef HF_BROKER_FANOUT_H
 #define HF_BROKER_FANOUT_H
 
-#include "parcel/parcel.h"
+#include "rpc/rpc.h"
 
 struct broker;
 struct part;

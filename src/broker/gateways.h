@@ -3,11 +3,11 @@
  *
  * The parcels of one gateway have an origin, and a client is (origin, conn). Origin 0 is
  * nobody's: operators' commands, and tests. The broker writes
- * receipts for all others (broker/receipts.h). For a broker that leads; core thread only. */
+ * receipts for all others (broker/reply_log.h). For a broker that leads; core thread only. */
 #ifndef HF_BROKER_GATEWAYS_H
 #define HF_BROKER_GATEWAYS_H
 
-#include "parcel/attach.h"
+#include "rpc/reattach.h"
 
 #define BROKER_ORIGINS (LIMIT_PEERS + 1) /* open at once */
 

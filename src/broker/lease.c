@@ -5,10 +5,10 @@
 #include "broker/audit.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
-#include "broker/inside.h"
+#include "broker/internal.h"
 #include "broker/timer.h"
 #include "queue/leased.h"
-#include "queue/trail.h"
+#include "queue/message_history.h"
 
 #include <assert.h>
 

@@ -5,8 +5,8 @@
 #include "broker/audit.h"
 #include "broker/client.h"
 #include "broker/dispatch.h"
-#include "broker/effects.h"
-#include "broker/inside.h"
+#include "broker/internal.h"
+#include "broker/outbox.h"
 #include "broker/session.h"
 
 #include <string.h>

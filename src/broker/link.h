@@ -12,7 +12,7 @@
 #ifndef HF_BROKER_LINK_H
 #define HF_BROKER_LINK_H
 
-#include "parcel/parcel.h"
+#include "rpc/rpc.h"
 
 struct broker;
 struct client;

@@ -4,13 +4,13 @@
  * that resume the same one the first wins. */
 #include "broker/login.h"
 
+#include "broker/authz.h"
 #include "broker/client.h"
 #include "broker/dispatch.h"
-#include "broker/effects.h"
-#include "broker/inside.h"
+#include "broker/internal.h"
 #include "broker/link.h"
+#include "broker/outbox.h"
 #include "broker/publish.h"
-#include "broker/rights.h"
 #include "broker/session.h"
 
 #include <assert.h>

@@ -3,8 +3,8 @@
 #ifndef HF_BROKER_OPERATE_H
 #define HF_BROKER_OPERATE_H
 
-#include "parcel/parcel.h"
 #include "queue/state.h"
+#include "rpc/rpc.h"
 
 struct broker;
 struct part;
@@ -14,7 +14,7 @@ struct queue_spec;
  * fit. All zero but places: all of them there. */
 struct bulk {
     bool is_redrive; /* places is SWEEP_DEAD; else a purge */
-    uint8_t places;  /* queue/sweep.h */
+    uint8_t places;  /* queue/bulk.h */
     uint8_t reasons;
     bool is_expiry; /* nobody asked for it, and the audit log does not have it */
     bool has_after;

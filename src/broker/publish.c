@@ -8,9 +8,9 @@
 #include "broker/copy.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
-#include "broker/effects.h"
 #include "broker/fanout.h"
-#include "broker/inside.h"
+#include "broker/internal.h"
+#include "broker/outbox.h"
 #include "queue/dedup.h"
 
 #include <assert.h>

@@ -4,9 +4,9 @@
 #include "broker/session.h"
 
 #include "base/mem.h"
-#include "broker/effects.h"
-#include "broker/inside.h"
+#include "broker/internal.h"
 #include "broker/lease.h"
+#include "broker/outbox.h"
 #include "broker/timer.h"
 
 #include <assert.h>

@@ -10,8 +10,8 @@
 #ifndef HF_BROKER_SESSION_H
 #define HF_BROKER_SESSION_H
 
-#include "parcel/parcel.h"
 #include "queue/state.h"
+#include "rpc/rpc.h"
 
 struct broker;
 struct client;

@@ -4,11 +4,11 @@
 
 #include "broker/client.h"
 #include "broker/dispatch.h"
-#include "broker/effects.h"
-#include "broker/inside.h"
+#include "broker/internal.h"
 #include "broker/lease.h"
+#include "broker/outbox.h"
 #include "broker/session.h"
-#include "queue/trail.h"
+#include "queue/message_history.h"
 
 #include <assert.h>
 

@@ -2,7 +2,7 @@
 #ifndef HF_BROKER_SETTLE_H
 #define HF_BROKER_SETTLE_H
 
-#include "parcel/parcel.h"
+#include "rpc/rpc.h"
 
 struct broker;
 struct client;

@@ -4,9 +4,9 @@
 
 #include "base/mem.h"
 #include "broker/dead_letters.h"
-#include "broker/inside.h"
+#include "broker/internal.h"
 #include "broker/timer.h"
-#include "queue/history.h"
+#include "queue/stats_history.h"
 
 #include <assert.h>
 #include <string.h>

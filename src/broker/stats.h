@@ -7,7 +7,7 @@
 #ifndef HF_BROKER_STATS_H
 #define HF_BROKER_STATS_H
 
-#include "parcel/parcel.h"
+#include "rpc/rpc.h"
 
 #define STATS_DAY_MS ((uint64_t)86400000)
 

@@ -2,7 +2,7 @@
  * ends. */
 #include "broker/timer.h"
 
-#include "broker/inside.h"
+#include "broker/internal.h"
 
 void
 timer_set(struct broker *b, struct timer *timer, uint64_t at_ms)

@@ -3,9 +3,9 @@
 #include "broker/topics.h"
 
 #include "broker/audit.h"
-#include "broker/inside.h"
+#include "broker/internal.h"
 #include "broker/operate.h"
-#include "broker/runner.h"
+#include "broker/task.h"
 #include "queue/record_check.h"
 
 #include <assert.h>

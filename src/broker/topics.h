@@ -1,8 +1,8 @@
 /* Topics and subscriptions: what operators decide about them. Replays and redrives are
- * runs (broker/runner.h); settings, logins and deletion are those of any queue
+ * runs (broker/task.h); settings, logins and deletion are those of any queue
  * (broker/broker.h).
  *
- * All are for a broker that leads, and give 0 or a failure (parcel/failure.h), after
+ * All are for a broker that leads, and give 0 or a failure (rpc/error.h), after
  * which nothing has changed. What they did rests on broker_barrier(). */
 #ifndef HF_BROKER_TOPICS_H
 #define HF_BROKER_TOPICS_H

@@ -1,5 +1,5 @@
 /* Client: what the parts of libholdfast share. holdfast.c makes it, publisher.c and
- * consumer.c do the work, each over a link (link.h) that has a thread of its own.
+ * consumer.c do the work, each over a link (connection.h) that has a thread of its own.
  *
  * There is one lock, the client's. It guards all that changes in the client, its links,
  * its publisher and its consumers. Nobody holds it while waiting, while using a socket,

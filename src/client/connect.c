@@ -4,8 +4,8 @@
 #include "base/mem.h"
 #include "base/now.h"
 #include "client/dial.h"
-#include "client/opening.h"
-#include "client/trust.h"
+#include "client/handshake.h"
+#include "client/tls.h"
 
 #include <netdb.h>
 #include <openssl/ssl.h>

@@ -1,14 +1,14 @@
 /* Consumer: one call of holdfast_consume(). The caller's thread runs the handler; the
  * link's thread keeps the session (holdfast-protocol(7), "Sessions") and sends the
- * verdicts. held.h has the messages in between.
+ * verdicts. unacked.h has the messages in between.
  *
  * To finish, it lowers its capacity to 1, so that nothing more comes, handles what it
  * has, and sends the logout right after the last verdict. */
 #include "base/now.h"
-#include "client/held.h"
-#include "client/link.h"
+#include "client/connection.h"
 #include "client/message.h"
-#include "parcel/failure.h"
+#include "client/unacked.h"
+#include "rpc/error.h"
 
 #include <stdio.h>
 #include <sys/param.h>

@@ -1,4 +1,4 @@
-# libholdfast, the client library in C. Read holdfast.h, then client.h and link.h; connect.h and wsclient.h are the
+# libholdfast, the client library in C. Read holdfast.h, then client.h and connection.h; connect.h and wsclient.h are the
 # connection layer below them. holdfastctl links libclient.a, in which it can reach that layer too.
 noinst_LIBRARIES += src/client/libclient.a
 src_client_libclient_a_SOURCES = \
@@ -7,14 +7,14 @@ src_client_libclient_a_SOURCES = \
 	src/client/consumer.c \
 	src/client/dial.c src/client/dial.h \
 	src/client/fields.c src/client/fields.h \
-	src/client/held.c src/client/held.h \
+	src/client/unacked.c src/client/unacked.h \
 	src/client/holdfast.c \
-	src/client/link.c src/client/link.h \
+	src/client/connection.c src/client/connection.h \
 	src/client/logins.c src/client/logins.h \
 	src/client/message.c src/client/message.h \
-	src/client/opening.c src/client/opening.h \
+	src/client/handshake.c src/client/handshake.h \
 	src/client/publisher.c src/client/publisher.h \
-	src/client/trust.c src/client/trust.h \
+	src/client/tls.c src/client/tls.h \
 	src/client/wsclient.c src/client/wsclient.h
 
 # What is installed: the same with what it needs of src/base, linked into one object in which only holdfast_* stays

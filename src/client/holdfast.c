@@ -3,7 +3,7 @@
 
 #include "base/list.h"
 #include "base/now.h"
-#include "client/link.h"
+#include "client/connection.h"
 #include "client/publisher.h"
 
 #include <errno.h>

@@ -9,7 +9,7 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "base/now.h"
-#include "client/link.h"
+#include "client/connection.h"
 #include "client/message.h"
 #include "client/wsclient.h"
 

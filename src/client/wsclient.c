@@ -1,4 +1,4 @@
-/* WebSocket client: RFC 6455, client side, no extensions. opening.c opens the
+/* WebSocket client: RFC 6455, client side, no extensions. handshake.c opens the
  * connection. */
 #include "client/wsclient.h"
 

@@ -2,12 +2,12 @@
 #include "ctl/run.h"
 #include "base/version.h"
 #include "ctl/cli/nearest.h"
-#include "ctl/node/control_client.h"
-#include "ctl/queue/admin.h"
-#include "ctl/queue/context.h"
-#include "ctl/queue/filter.h"
-#include "ctl/queue/place.h"
+#include "ctl/commands/admin.h"
+#include "ctl/commands/filter.h"
 #include "ctl/table.h"
+#include "ctl/transport/context.h"
+#include "ctl/transport/socket.h"
+#include "ctl/transport/target.h"
 
 #include <signal.h>
 #include <stdio.h>

@@ -1,10 +1,10 @@
 /* Table: the rows, and looking for one. */
 #include "ctl/table.h"
 
-#include "ctl/node/commands.h"
-#include "ctl/queue/admin.h"
-#include "ctl/queue/context.h"
+#include "ctl/commands/admin.h"
+#include "ctl/commands/commands.h"
 #include "ctl/run.h"
+#include "ctl/transport/context.h"
 
 #include <string.h>
 

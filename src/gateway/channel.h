@@ -19,7 +19,7 @@
 #define HF_GATEWAY_CHANNEL_H
 
 #include "gateway/frame.h"
-#include "parcel/item.h"
+#include "rpc/encoding.h"
 
 #define CHANNEL_MARKS 32
 

@@ -1,7 +1,7 @@
 /* Frames: the head stands after the payload, which is written before its count is known. */
 #include "gateway/frame.h"
 
-#include "parcel/codec.h"
+#include "rpc/codec.h"
 
 #define NUMBER_MOST (UINT64_C(1) << 62) /* sums of two do not wrap */
 

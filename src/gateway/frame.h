@@ -16,7 +16,7 @@
 #include "raft/rlog.h"
 
 #define GATEWAY_FRAME      70 /* two of the cluster's user kinds */
-#define GATEWAY_LOAN_FRAME 71 /* gateway/loans.h */
+#define GATEWAY_LOAN_FRAME 71 /* gateway/body_ref.h */
 
 #define GATEWAY_PAYLOAD_BYTES (64u << 20) /* in parts; no door makes an item so long */
 

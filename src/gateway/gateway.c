@@ -3,7 +3,7 @@
 #include "gateway/gateway.h"
 
 #include "base/mem.h"
-#include "gateway/inside.h"
+#include "gateway/internal.h"
 
 #include <stdio.h>
 

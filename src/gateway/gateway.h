@@ -1,7 +1,7 @@
 /* Gateway: a node's clients, whoever leads.
  *
  * Every node runs every door. What its clients ask goes through its gateway to the leader's hub
- * (hub.h), numbered and in order; the leader's own clients take the same way without the link.
+ * (leader.h), numbered and in order; the leader's own clients take the same way without the link.
  * The gateway keeps each request until it is answered, and follows what each client is told.
  *
  *   network threads ──► gateway ══ channel ══► hub ──► broker ──► log, with receipts
@@ -11,8 +11,8 @@
  *
  * When the leader is lost, the sockets stay open and requests wait. Then the node applies the
  * next leader's EPOCH: what is not in the log by then never will be. The gateway gives the
- * answers of which it finds receipts there (broker/receipts.h), attaches its clients to the new
- * leader (parcel/attach.h), and asks all else again, in order.
+ * answers of which it finds receipts there (broker/reply_log.h), attaches its clients to the new
+ * leader (rpc/reattach.h), and asks all else again, in order.
  *
  * Invariants:
  *  W1 A request is answered once at most, and a client's answers keep their order.
@@ -29,8 +29,8 @@
 #define HF_GATEWAY_GATEWAY_H
 
 #include "gateway/frame.h"
-#include "parcel/parcel.h"
 #include "queue/state.h"
+#include "rpc/rpc.h"
 
 struct gateway;
 
@@ -73,7 +73,7 @@ enum status gateway_receive(struct gateway *g,
                             struct blob *frame,
                             uint64_t now_ms) MUST_USE;
 void gateway_peer_up(struct gateway *g, uint64_t peer);
-/* The body of a publish that is not answered, or empty (gateway/loans.h). */
+/* The body of a publish that is not answered, or empty (gateway/body_ref.h). */
 struct slice
 gateway_body(struct gateway *g, uint64_t conn, uint32_t number, uint8_t part);
 

@@ -20,7 +20,7 @@
 #include "base/heap.h"
 #include "base/list.h"
 #include "base/map.h"
-#include "parcel/parcel.h"
+#include "rpc/rpc.h"
 
 #include <pthread.h>
 #include <stdatomic.h>

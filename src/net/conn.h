@@ -1,11 +1,11 @@
 /* Connection: one client that this node serves, from its first byte to its last.
  *
  *   conn.c          life: start, events, deadlines, ending of all
- *   conn_sniff.c    first byte, TLS handshake
+ *   conn_handshake.c    first byte, TLS handshake
  *   conn_read.c     bytes from the socket; back-pressure
- *   conn_speak.c    the calls to its protocol, and what the protocol may ask of us
+ *   conn_protocol.c    the calls to its protocol, and what the protocol may ask of us
  *   conn_write.c    bytes to the socket; what was sent; the end of stream
- *   conn_copy.c, conn_line.c, conn_reserve.c, conn_stranger.c, conn_weight.c
+ *   conn_copy.c, conn_input_limit.c, conn_reserve.c, conn_preauth.c, conn_output_limit.c
  *                   each a part of how memory is kept small: see there
  *   conn_state.c    states, stopping and dropping: what all the others use
  *
@@ -15,7 +15,7 @@
 #define HF_NET_CONN_H
 
 #include "net/worker.h"
-#include "wire/protocol.h"
+#include "protocol/protocol.h"
 
 enum conn_state {
     CONN_SNIFF,    /* waits for the first byte, which shows whether TLS follows */

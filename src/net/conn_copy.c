@@ -2,7 +2,7 @@
  *
  * A message that leaves by the door that it came by is in memory once. For another door
  * it is copied, and the copy stays until the client has read it. A few hundred of these
- * at once would be more than the share for unread output (conn_weight.c), and clients
+ * at once would be more than the share for unread output (conn_output_limit.c), and clients
  * that do read would be dropped. So while most of that share is used, connections stand
  * in line for their copies. When the line does not move, those go that hold most. */
 #include "net/conn_steps.h"

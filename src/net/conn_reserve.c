@@ -2,7 +2,7 @@
  *
  * A request of a few bytes can cause a reply of a megabyte. On its way the reply waits in
  * the broker's outbox, a gateway channel and a mailbox, and none of these can refuse it.
- * So its size is reserved in the thread's output budget (conn_weight.c) before the
+ * So its size is reserved in the thread's output budget (conn_output_limit.c) before the
  * request leaves. The reservation ends when the reply has arrived. From then on the reply
  * counts as the connection's pending output, as a delivery does.
  *

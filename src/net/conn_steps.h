@@ -9,7 +9,7 @@
 #define CONN_NO_QUEUE_BYTES (1u << 20) /* unsent, while its queue is not known */
 #define CONN_NO_QUEUE_SECS  30         /* for a message, the same */
 
-/* --- conn_sniff.c --- */
+/* --- conn_handshake.c --- */
 
 void conn_sniff(struct conn *c);
 void conn_handshake(struct conn *c);
@@ -23,7 +23,7 @@ void conn_take_rest(struct conn *c); /* what was read, and not yet taken */
 void conn_resume(struct conn *c);
 void conn_discard(struct conn *c); /* FLUSH, LINGER */
 
-/* --- conn_speak.c --- */
+/* --- conn_protocol.c --- */
 
 const struct stream_calls *conn_calls(void); /* what a protocol may ask of it */
 bool conn_open_protocol(struct conn *c);     /* false: dropped, no memory */
@@ -40,7 +40,7 @@ void conn_probe(struct conn *c);
 /* All that have new output, or whose protocol is due. */
 void conn_flush_all(struct worker *w);
 
-/* --- conn_line.c --- */
+/* --- conn_input_limit.c --- */
 
 void conn_line_init(struct worker *w);
 /* Whether c may go on with a message that is long and not whole. */
@@ -65,14 +65,14 @@ void conn_after_append(struct conn *c, uint64_t start);
 /* Hands what there is to TLS; goes on to LINGER when FLUSH is done. */
 void conn_flush(struct conn *c);
 
-/* --- conn_stranger.c --- */
+/* --- conn_preauth.c --- */
 
 /* Whether there is room for what c holds before its login. */
 bool conn_may_hold(struct conn *c);
 /* A login waits for its answer; takes its message away when there is no room for it. */
 void conn_check_login(struct conn *c, struct request *r);
 
-/* --- conn_weight.c --- */
+/* --- conn_output_limit.c --- */
 
 /* Counts again what c holds for a client that does not read. */
 void conn_weigh(struct conn *c);
@@ -99,7 +99,7 @@ void conn_advance(struct conn *c, enum admission_phase phase);
 void conn_share_unanswered(struct conn *c);
 /* What it reserved for a long message is free again. */
 void conn_give_back(struct conn *c);
-/* Counts what a stranger holds (net/strangers.h). False: there is no room. */
+/* Counts what a stranger holds (net/preauth.h). False: there is no room. */
 bool conn_hold(struct conn *c, size_t size);
 /* FLUSH: what is in the output, then end of stream; nothing more is taken. */
 void conn_finish(struct conn *c, enum ending ending);

@@ -16,7 +16,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "parcel/call.h"
+#include "rpc/api_request.h"
 
 #define FRESH_MOST_BYTES (4u << 20)
 #define TURN_MOST_BYTES  (8u << 20)

@@ -2,15 +2,15 @@
  *
  * A thread owns its connections: accept, TLS, requests to the core, parcels from the
  * core, back-pressure, close. What is spoken on them is for protocols to know
- * (wire/protocol.h). All calls are for the core thread, none blocks. See
+ * (protocol/protocol.h). All calls are for the core thread, none blocks. See
  * src/net/README.md for the states of a connection. */
 #ifndef HF_NET_NET_H
 #define HF_NET_NET_H
 
 #include "base/limits.h"
 #include "base/mailbox.h"
-#include "parcel/parcel.h"
-#include "wire/protocol.h"
+#include "protocol/protocol.h"
+#include "rpc/rpc.h"
 
 struct net;
 

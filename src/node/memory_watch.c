@@ -1,6 +1,6 @@
 /* Node: its memory: what it may use, told once, and whether that is nearly used up.
  *
- * Each part of a node keeps to its share (node/memory.h), so this should never have
+ * Each part of a node keeps to its share (config/memory_budget.h), so this should never have
  * to act. It looks at what the process really has, a few times a second, and catches
  * what the shares do not know of: gaps between allocations, libraries, a limit that is
  * too low for anything. */

@@ -1,12 +1,12 @@
 /* Metrics: gathering costs the core O(queues), at most once for each snapshot that was
  * asked for, and there is one at a time. */
-#include "node/metrics.h"
+#include "metrics/metrics.h"
 
 #include "base/mem.h"
 #include "node/members.h"
 #include "node/node.h"
-#include "queue/run.h"
 #include "queue/subscription.h"
+#include "queue/task.h"
 #include "queue/topic.h"
 #include "queue/waiting.h"
 #include "replica/archiving.h"

@@ -1,19 +1,19 @@
 /* Node: one running holdfastd: everything hangs off it, so that a test can run several
  * in one process. The core thread is the one that calls node_run()
- * (server/life.h). */
+ * (server/server.h). */
 #ifndef HF_NODE_NODE_H
 #define HF_NODE_NODE_H
 
 #include "auth/auth.h"
 #include "cluster/cluster.h"
+#include "config/config.h"
+#include "config/memory_budget.h"
+#include "metrics/metrics.h"
 #include "net/net.h"
-#include "node/config.h"
+#include "node/diagnostics.h"
 #include "node/keyring.h"
-#include "node/memory.h"
-#include "node/metrics.h"
-#include "node/notify.h"
 #include "node/progress.h"
-#include "node/rounds.h"
+#include "node/sd_notify.h"
 #include "raft/disk/disk.h"
 #include "replica/replica.h"
 
@@ -29,7 +29,7 @@ struct directory_row;
 struct pages;
 struct trouble;
 
-/* How far it has come (start.c). */
+/* How far it has come (startup.c). */
 struct start {
     struct progress progress;
     uint64_t replay_from; /* applied when the log was opened */

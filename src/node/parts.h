@@ -4,7 +4,7 @@
 
 #include "node/node.h"
 
-/* start.c: what the data directory was restored from. */
+/* startup.c: what the data directory was restored from. */
 void node_read_origin(struct node *n);
 /* disk.c: once a turn; the least log size that asks for a snapshot. */
 void node_watch_disk(struct node *n);
@@ -17,7 +17,7 @@ uint32_t node_network_threads(const struct node *n);
 /* memory_watch.c: at the start, before there are threads; once a turn. */
 void node_find_memory(struct node *n);
 void node_watch_memory(struct node *n, uint64_t now_ms);
-/* start.c: how far the start has come; once the log is open, once a turn. */
+/* startup.c: how far the start has come; once the log is open, once a turn. */
 void node_scan_progress_cb(void *ctx, uint64_t done, uint64_t total);
 void node_load_progress_cb(void *ctx, uint64_t done, uint64_t total);
 void node_begin_replay(struct node *n);

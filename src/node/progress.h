@@ -8,7 +8,7 @@
 #ifndef HF_NODE_PROGRESS_H
 #define HF_NODE_PROGRESS_H
 
-#include "node/notify.h"
+#include "node/sd_notify.h"
 
 #include <stdbool.h>
 

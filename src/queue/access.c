@@ -3,8 +3,8 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
-#include "queue/journal_notes.h"
 #include "queue/record_check.h"
+#include "queue/undo_records.h"
 
 #include <assert.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* Access keys, as every node keeps them: who may do what (parcel/access.h), by id. A
+/* Access keys, as every node keeps them: who may do what (rpc/access.h), by id. A
  * key's rules are text here, which the leader has checked. For src/queue and the
  * broker, which makes the set for the network threads of them. */
 #ifndef HF_QUEUE_ACCESS_H

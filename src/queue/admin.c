@@ -12,9 +12,9 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
-#include "queue/history.h"
-#include "queue/journal_notes.h"
-#include "queue/place.h"
+#include "queue/index.h"
+#include "queue/stats_history.h"
+#include "queue/undo_records.h"
 
 #include <assert.h>
 #include <string.h>

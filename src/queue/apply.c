@@ -8,16 +8,16 @@
 #include "base/mem.h"
 #include "queue/access.h"
 #include "queue/admin.h"
+#include "queue/bulk.h"
 #include "queue/dedup.h"
 #include "queue/events.h"
 #include "queue/format_version.h"
-#include "queue/journal.h"
-#include "queue/run.h"
+#include "queue/message_history.h"
 #include "queue/shared.h"
 #include "queue/subscription.h"
-#include "queue/sweep.h"
+#include "queue/task.h"
 #include "queue/topic.h"
-#include "queue/trail.h"
+#include "queue/undo.h"
 
 #include <assert.h>
 #include <string.h>

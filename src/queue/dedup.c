@@ -3,8 +3,8 @@
 
 #include "base/mem.h"
 #include "queue/digest.h"
-#include "queue/image.h"
-#include "queue/journal_notes.h"
+#include "queue/snapshot_write.h"
+#include "queue/undo_records.h"
 
 #include <assert.h>
 #include <string.h>

@@ -10,9 +10,9 @@
 #include "queue/access.h"
 #include "queue/dedup.h"
 #include "queue/events.h"
-#include "queue/history.h"
-#include "queue/run.h"
+#include "queue/stats_history.h"
 #include "queue/subscription.h"
+#include "queue/task.h"
 #include "queue/topic.h"
 
 uint64_t

@@ -6,7 +6,7 @@
  *   8      1    size of the kind
  *   9      ...  the kind, then the path
  *
- * Plain data, for src/parcel and the doors too. */
+ * Plain data, for src/rpc and the doors too. */
 #ifndef HF_QUEUE_ENVELOPE_H
 #define HF_QUEUE_ENVELOPE_H
 

@@ -1,4 +1,4 @@
-/* The fields of an event (queue/events.h): plain data, for src/parcel too. */
+/* The fields of an event (queue/events.h): plain data, for src/rpc too. */
 #ifndef HF_QUEUE_EVENT_FIELDS_H
 #define HF_QUEUE_EVENT_FIELDS_H
 

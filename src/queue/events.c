@@ -4,9 +4,9 @@
 
 #include "base/mem.h"
 #include "queue/digest.h"
-#include "queue/journal_notes.h"
 #include "queue/record_check.h"
 #include "queue/subscription.h"
+#include "queue/undo_records.h"
 
 #include <assert.h>
 #include <string.h>

@@ -4,44 +4,44 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/access.c src/queue/access.h \
 	src/queue/admin.c src/queue/admin.h \
 	src/queue/apply.c \
+	src/queue/bulk.c src/queue/bulk.h \
 	src/queue/dedup.c src/queue/dedup.h \
 	src/queue/digest.c src/queue/digest.h \
 	src/queue/envelope.h \
 	src/queue/event_fields.h \
 	src/queue/events.c src/queue/events.h \
 	src/queue/format_version.c src/queue/format_version.h \
-	src/queue/history.c src/queue/history.h \
-	src/queue/image.c src/queue/image.h \
-	src/queue/image_format.h \
-	src/queue/image_loader.c \
-	src/queue/journal.c src/queue/journal.h \
-	src/queue/journal_notes.h \
+	src/queue/index.c src/queue/index.h \
 	src/queue/keys.c src/queue/keys.h \
 	src/queue/leased.c src/queue/leased.h \
 	src/queue/login.h \
 	src/queue/lookup.c \
 	src/queue/message.c \
 	src/queue/message_fields.c src/queue/message_fields.h \
+	src/queue/message_history.c src/queue/message_history.h \
 	src/queue/model.h \
 	src/queue/move.c src/queue/move.h \
-	src/queue/place.c src/queue/place.h \
+	src/queue/ops.h \
 	src/queue/pool.c \
 	src/queue/record.c src/queue/record.h \
 	src/queue/record_check.c src/queue/record_check.h \
 	src/queue/record_fields.h \
 	src/queue/record_skip.c src/queue/record_skip.h \
-	src/queue/returning.c \
-	src/queue/run.c src/queue/run.h \
+	src/queue/requeue.c \
 	src/queue/salvage.c src/queue/salvage.h \
 	src/queue/session.c \
 	src/queue/settings.c src/queue/settings.h \
 	src/queue/shared.h \
+	src/queue/snapshot_format.h \
+	src/queue/snapshot_read.c \
+	src/queue/snapshot_write.c src/queue/snapshot_write.h \
 	src/queue/state.c src/queue/state.h \
 	src/queue/state_check.c \
+	src/queue/stats_history.c src/queue/stats_history.h \
 	src/queue/subscription.c src/queue/subscription.h \
-	src/queue/sweep.c src/queue/sweep.h \
+	src/queue/task.c src/queue/task.h \
 	src/queue/topic.c src/queue/topic.h \
 	src/queue/topic_fields.h \
-	src/queue/trail.c src/queue/trail.h \
-	src/queue/verbs.h \
+	src/queue/undo.c src/queue/undo.h \
+	src/queue/undo_records.h \
 	src/queue/waiting.c src/queue/waiting.h

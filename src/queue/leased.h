@@ -7,7 +7,7 @@
 
 #include "queue/state.h"
 
-/* Of a queue's own: src/queue/place*.c. */
+/* Of a queue's own: src/queue/index*.c. */
 void leased_init(struct tree *leased);
 void leased_add(struct queue *q, struct message *m);
 void leased_take(struct queue *q, struct message *m);

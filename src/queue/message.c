@@ -1,5 +1,5 @@
 /* Verbs of messages: each is one move from one place to another (queue/move.h), and says
- * which moves are right. What becomes of those that come back is in returning.c. */
+ * which moves are right. What becomes of those that come back is in requeue.c. */
 #include "queue/state.h"
 
 #include "base/limits.h"

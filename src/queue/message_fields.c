@@ -5,10 +5,10 @@
 #include "base/crc32c.h"
 #include "base/limits.h"
 #include "queue/digest.h"
-#include "queue/image_format.h"
-#include "queue/place.h"
+#include "queue/index.h"
+#include "queue/message_history.h"
 #include "queue/record_check.h"
-#include "queue/trail.h"
+#include "queue/snapshot_format.h"
 
 #include <assert.h>
 #include <string.h>

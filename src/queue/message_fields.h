@@ -4,7 +4,7 @@
  * record, the image, struct message, what administrators see. So a new field is written
  * here, in three places: the struct, its default, and LATE_FIELDS; nobody else has to know
  * of it to keep it. What a move changes (place, order, deliveries) is not here: struct
- * message_spot in queue/place.h. */
+ * message_spot in queue/index.h. */
 #ifndef HF_QUEUE_MESSAGE_FIELDS_H
 #define HF_QUEUE_MESSAGE_FIELDS_H
 

@@ -62,7 +62,7 @@ struct message {
     struct session *holder; /* PLACE_HELD */
     uint64_t sent_mark;     /* leader: delivery number on its connection, 0: none */
     struct blob *body;      /* the body, the key, the attributes, the envelope */
-    struct trail *trail;    /* what became of it (queue/trail.h), or NULL */
+    struct trail *trail;    /* what became of it (queue/message_history.h), or NULL */
     struct key *key;        /* while it is in the index of queue/keys.h; else NULL */
     uint32_t deliveries;    /* times given to somebody */
     struct given given;
@@ -161,7 +161,7 @@ struct queue {
     struct tree line;      /* sessions by number */
     struct map dedups;     /* queue/dedup.h */
     struct tree dedup_order;
-    struct runs *runs;                 /* queue/run.h, or NULL */
+    struct runs *runs;                 /* queue/task.h, or NULL */
     struct topic *topic;               /* queue/topic.h; NULL: it is none */
     struct subscription *subscription; /* queue/subscription.h; the same */
     uint64_t next_order;               /* above every order ever used here */

@@ -8,8 +8,8 @@
  * Messages of durability 0 skip 1 and 2: no other node knows them. */
 #include "queue/move.h"
 
-#include "queue/image.h"
-#include "queue/journal_notes.h"
+#include "queue/snapshot_write.h"
+#include "queue/undo_records.h"
 
 uint64_t
 message_holder(const struct message *m)

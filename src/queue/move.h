@@ -3,8 +3,8 @@
 #ifndef HF_QUEUE_MOVE_H
 #define HF_QUEUE_MOVE_H
 
-#include "queue/place.h"
-#include "queue/trail.h"
+#include "queue/index.h"
+#include "queue/message_history.h"
 
 /* event: for its trail, or NULL. Into PLACE_NONE: m is gone. */
 void message_move(struct state *s,

@@ -4,11 +4,11 @@
  * touches the allocator for bodies only. Chunks are never given back before the state
  * is: a queue that was full once will be full again. With the address sanitizer each
  * message is its own allocation, so that a use after free is seen. */
-#include "queue/place.h"
+#include "queue/index.h"
 
 #include "base/mem.h"
+#include "queue/message_history.h"
 #include "queue/shared.h"
-#include "queue/trail.h"
 
 #include <assert.h>
 #include <string.h>

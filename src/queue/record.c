@@ -9,8 +9,8 @@
 #include "queue/access.h"
 #include "queue/events.h"
 #include "queue/record_check.h"
-#include "queue/run.h"
 #include "queue/subscription.h"
+#include "queue/task.h"
 #include "queue/topic.h"
 
 #include <assert.h>

@@ -2,13 +2,13 @@
  * bounds on sizes also guarantee that each size fits the field that encodes it. */
 #include "queue/record_check.h"
 
+#include "queue/bulk.h"
 #include "queue/envelope.h"
 #include "queue/events.h"
-#include "queue/run.h"
+#include "queue/message_history.h"
 #include "queue/subscription.h"
-#include "queue/sweep.h"
+#include "queue/task.h"
 #include "queue/topic.h"
-#include "queue/trail.h"
 
 #include <string.h>
 

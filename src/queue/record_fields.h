@@ -1,4 +1,4 @@
-/* The types of records and the fields of each: plain data, for src/parcel too. All
+/* The types of records and the fields of each: plain data, for src/rpc too. All
  * others include queue/record.h. */
 #ifndef HF_QUEUE_RECORD_FIELDS_H
 #define HF_QUEUE_RECORD_FIELDS_H
@@ -137,7 +137,7 @@ struct record_reason {
     struct slice text; /* 1 to LIMIT_REASON_BYTES of UTF-8 */
 };
 
-/* broker/receipts.h. */
+/* broker/reply_log.h. */
 struct record_receipts {
     uint64_t gateway;
     struct slice items;
@@ -151,7 +151,7 @@ struct record_access {
     struct slice rules;      /* text for access_rules_parse() */
 };
 
-/* Which messages: queue/sweep.h. */
+/* Which messages: queue/bulk.h. */
 struct record_sweep {
     struct uuid first;  /* ids from here ... */
     struct uuid last;   /* ... to here, both with them */
@@ -180,12 +180,12 @@ enum run_state {
     RUN_FAILED,
 };
 
-/* A run (queue/run.h): in its record, in the state, and for whoever asks. */
+/* A run (queue/task.h): in its record, in the state, and for whoever asks. */
 struct queue_run {
     struct uuid id;
     enum run_kind kind;
     enum run_state state;
-    uint16_t failure; /* RUN_FAILED: of parcel/failure.h; else 0 */
+    uint16_t failure; /* RUN_FAILED: of rpc/error.h; else 0 */
     uint32_t rate;    /* messages a second at most; 0: no limit */
     uint64_t started_ms;
     uint64_t ended_ms; /* 0 while it runs */

@@ -14,8 +14,8 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
-#include "queue/journal_notes.h"
-#include "queue/place.h"
+#include "queue/index.h"
+#include "queue/undo_records.h"
 
 #include <assert.h>
 

@@ -6,8 +6,8 @@
 #include "queue/dedup.h"
 #include "queue/events.h"
 #include "queue/format_version.h"
-#include "queue/journal.h"
-#include "queue/place.h"
+#include "queue/index.h"
+#include "queue/undo.h"
 
 #include <assert.h>
 

@@ -7,7 +7,7 @@
  *
  * The leader applies its own entries when it proposes them, not when they commit: so it
  * decides on one state, not on a state and an overlay. What it would take back if it
- * lost its leadership is kept in the journal (queue/journal.h) until the entry is
+ * lost its leadership is kept in the journal (queue/undo.h) until the entry is
  * committed. Followers have no journal.
  *
  * Durability-0 messages live in the same structures, on the leader only. Image and
@@ -40,7 +40,7 @@
 #define HF_QUEUE_STATE_H
 
 #include "queue/model.h"
-#include "queue/verbs.h"
+#include "queue/ops.h"
 
 struct journal;
 struct image;

@@ -3,9 +3,9 @@
 #include "queue/state.h"
 
 #include "queue/dedup.h"
-#include "queue/history.h"
 #include "queue/keys.h"
 #include "queue/leased.h"
+#include "queue/stats_history.h"
 #include "queue/topic.h"
 #include "queue/waiting.h"
 

@@ -3,11 +3,11 @@
 
 #include "base/mem.h"
 #include "queue/digest.h"
-#include "queue/journal_notes.h"
 #include "queue/record_check.h"
-#include "queue/run.h"
 #include "queue/shared.h"
+#include "queue/task.h"
 #include "queue/topic.h"
+#include "queue/undo_records.h"
 
 #include <assert.h>
 

@@ -10,7 +10,7 @@
  * behind gets none of those, so that nothing overtakes what it has still to get. Both
  * changes are SUBSCRIPTION_SET records of the leader.
  *
- * A replay (queue/run.h) has a cursor of its own and the same FEED records. Those hold
+ * A replay (queue/task.h) has a cursor of its own and the same FEED records. Those hold
  * the messages, so no node reads its archive to apply one.
  *
  * A subscription's dead letters wait in a queue of their own, NAME.dlq. */

@@ -5,9 +5,9 @@
 #include "base/mem.h"
 #include "queue/dedup.h"
 #include "queue/digest.h"
-#include "queue/journal_notes.h"
 #include "queue/shared.h"
 #include "queue/subscription.h"
+#include "queue/undo_records.h"
 
 #include <assert.h>
 

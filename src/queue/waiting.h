@@ -6,7 +6,7 @@
 
 #include "queue/state.h"
 
-/* Of a queue's own: src/queue/place*.c. */
+/* Of a queue's own: src/queue/index*.c. */
 void waiting_init(struct tree *waiting);
 void waiting_add(struct queue *q, struct message *m);
 void waiting_take(struct queue *q, struct message *m);

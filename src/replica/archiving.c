@@ -4,7 +4,7 @@
 #include "archive/frame.h"
 #include "archive/listing.h"
 #include "base/mem.h"
-#include "replica/inside.h"
+#include "replica/internal.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /* Archiving: a replica's part in the topics' archives. It gives their keeper
- * (archive/keeper.h) the committed entries, the committed catalogue, the broker's reads
+ * (archive/store.h) the committed entries, the committed catalogue, the broker's reads
  * and the peers' frames. On the leader it drops what the disks of no majority can keep.
  *
  * Entries wait for the keeper in memory. Beyond ARCHIVING_BUSY_BYTES of them a leader

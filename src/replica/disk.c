@@ -2,7 +2,7 @@
  * majority has room, leadership goes to a node with a better disk, and a full disk asks
  * for a snapshot early, because that is what lets go of the log. */
 #include "raft/rlog.h"
-#include "replica/inside.h"
+#include "replica/internal.h"
 
 #include <stdio.h>
 

@@ -4,7 +4,7 @@
 #include "broker/broker.h"
 #include "raft/rlog.h"
 #include "raft/wire.h"
-#include "replica/inside.h"
+#include "replica/internal.h"
 
 #include <stdio.h>
 

@@ -9,8 +9,8 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "queue/format_version.h"
-#include "queue/journal.h"
-#include "replica/inside.h"
+#include "queue/undo.h"
+#include "replica/internal.h"
 
 #include <assert.h>
 #include <stdio.h>

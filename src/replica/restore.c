@@ -2,7 +2,7 @@
  * later piece by piece, one a turn, with a pause between: meanwhile the node answers
  * its peers, and the state it had goes on being what it was. The one it had is then
  * taken apart in steps too. */
-#include "replica/inside.h"
+#include "replica/internal.h"
 
 #include <assert.h>
 

@@ -1,5 +1,5 @@
 /* Replica: the way of clients' parcels, through this node's gateway and the leader's hub. */
-#include "replica/inside.h"
+#include "replica/internal.h"
 
 #include "base/limits.h"
 

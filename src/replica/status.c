@@ -1,5 +1,5 @@
 /* Replica: what can be asked. */
-#include "replica/inside.h"
+#include "replica/internal.h"
 
 #include <string.h>
 

@@ -7,10 +7,10 @@
  * The applied hash covers the entries' checksums. Nodes that skipped the same records have
  * the same hash, and a node that applied the original entry has a different one, so the
  * consistency check finds a node that the operator forgot. */
-#include "control/exit.h"
+#include "base/exit_code.h"
+#include "offline/data.h"
 #include "queue/record_skip.h"
 #include "raft/members.h"
-#include "server/data.h"
 #include "server/log_trial.h"
 
 #include <inttypes.h>

@@ -2,9 +2,9 @@
 #include "server/log_trial.h"
 
 #include "base/mem.h"
-#include "queue/image.h"
 #include "queue/record_skip.h"
-#include "raft/disk/picture.h"
+#include "queue/snapshot_write.h"
+#include "raft/disk/snapshot_read.h"
 #include "server/assert_hook.h"
 
 #include <errno.h>

@@ -15,20 +15,20 @@
  * All but the first two are holdfastctl's data and cluster commands, and
  * backup and restore.
  */
+#include "admin/args.h"
+#include "backup/verify.h"
 #include "base/log.h"
 #include "base/map.h"
 #include "base/version.h"
-#include "control/commands_args.h"
-#include "node/process.h"
+#include "metrics/process.h"
+#include "offline/check_config.h"
+#include "offline/data.h"
+#include "offline/init.h"
+#include "offline/join.h"
+#include "offline/recover.h"
 #include "server/assert_hook.h"
-#include "server/backup.h"
-#include "server/config_check.h"
 #include "server/crash.h"
-#include "server/data.h"
-#include "server/init.h"
-#include "server/join.h"
-#include "server/life.h"
-#include "server/recover.h"
+#include "server/server.h"
 
 #include <errno.h>
 #include <fcntl.h>

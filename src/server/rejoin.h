@@ -6,7 +6,7 @@
 #ifndef HF_SERVER_REJOIN_H
 #define HF_SERVER_REJOIN_H
 
-#include "node/config.h"
+#include "config/config.h"
 #include "raft/disk/disk.h"
 
 /* Why a node did not start, or ended. */

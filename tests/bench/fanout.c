@@ -7,8 +7,8 @@
  * heap and of its image; each also as a ratio to one subscription. One thread, without
  * sockets and disk. */
 #include "broker/topics.h"
-#include "parcel/call.h"
-#include "queue/image.h"
+#include "queue/snapshot_write.h"
+#include "rpc/api_request.h"
 #include "tests/unit/broker/world.h"
 
 #include <assert.h>

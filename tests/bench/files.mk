@@ -2,7 +2,7 @@
 check_PROGRAMS += tests/bench/bench-message
 tests_bench_bench_message_SOURCES = tests/bench/message.c \
 	tests/unit/broker/world.c tests/unit/broker/world.h
-tests_bench_bench_message_LDADD = src/protocol/websocket/libwebsocket.a src/protocol/content/libcontent.a src/wire/libwire.a \
+tests_bench_bench_message_LDADD = src/protocol/websocket/libwebsocket.a src/protocol/http/libhttp.a src/protocol/content/libcontent.a src/protocol/libprotocol.a \
 	$(BROKER_LIBS) $(ZLIB_LIBS)
 
 check_PROGRAMS += tests/bench/bench-leases

@@ -7,7 +7,7 @@
  * leader's longest turn, and of the longest that a follower needs for the entries of one
  * turn. One thread, without sockets and disk. */
 #include "base/mem.h"
-#include "parcel/call.h"
+#include "rpc/api_request.h"
 #include "tests/unit/broker/world.h"
 
 #include <assert.h>

@@ -1,5 +1,5 @@
 // AMQP on a cluster, with a real client: what a queue does with a message's fields, who gets in, and what ends a link.
-// Frames in detail are for tests/unit/amqp.
+// Frames in detail are for tests/unit/protocol/amqp.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { copyFileSync, mkdtempSync, readFileSync, rmSync } from "node:fs";

@@ -1,4 +1,4 @@
-// The commands of holdfast-insight(7) on a real cluster. The rules that need minutes are in tests/unit/insight.
+// The commands of holdfast-insight(7) on a real cluster. The rules that need minutes are in tests/unit/diagnostics.
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { request } from "node:https";

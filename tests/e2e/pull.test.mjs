@@ -1,5 +1,5 @@
 // The pull API on a cluster: messages go through its doors at any node, and a leader's death loses neither them nor
-// the leases of those who hold them. What each protocol says in detail is for tests/unit/sqs and smq.
+// the leases of those who hold them. What each protocol says in detail is for tests/unit/protocol/sqs and smq.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { Cluster, printed, until } from "./lib.mjs";

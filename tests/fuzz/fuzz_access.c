@@ -1,8 +1,8 @@
-/* Fuzz target of parcel/access: an access key's rules.
+/* Fuzz target of rpc/access: an access key's rules.
  *
  * Besides not crashing: what is taken is written in one way, which is read as the same.
  */
-#include "parcel/access.h"
+#include "rpc/access.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <string.h>

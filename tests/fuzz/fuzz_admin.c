@@ -1,11 +1,11 @@
-/* Fuzz target of admin/door. The input is what a client sends to the admin port.
+/* Fuzz target of admin/http_api. The input is what a client sends to the admin port.
  *
  * Besides not crashing: only the good key reaches the core, and what it asks becomes a command
  * or a refusal. */
-#include "admin/door.h"
+#include "admin/command.h"
+#include "admin/http_api.h"
+#include "admin/json_request.h"
 #include "base/text.h"
-#include "control/command.h"
-#include "control/remote.h"
 #include "protocol/http/server.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -10,7 +10,7 @@
 #include "protocol/content/amqp_value.h"
 #include "protocol/content/content.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/unit/amqp/rig.h"
+#include "tests/unit/protocol/amqp/rig.h"
 
 #include <string.h>
 

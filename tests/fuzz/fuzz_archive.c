@@ -7,7 +7,7 @@
 #include "archive/frame.h"
 #include "base/crc32c.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/unit/archive/keepers.h"
+#include "tests/unit/archive/stores.h"
 
 #define STEPS 64
 

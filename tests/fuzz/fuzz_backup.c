@@ -1,4 +1,4 @@
-/* Fuzz target of control/backup_file: a backup.
+/* Fuzz target of backup/format: a backup.
  *
  *   0  u8   bit 0: the checksums are put right; the rest: size of a piece, less one
  *   1  ...  the file
@@ -6,9 +6,9 @@
  * Besides not crashing: in pieces or whole is the same; what is refused says where;
  * what is taken gave out as many bytes as its head says, and is byte for byte what the
  * writer makes of them; and no more memory is held than one piece and what came. */
+#include "backup/format.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "control/backup_file.h"
 #include "raft/disk/format.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -1,4 +1,4 @@
-/* Fuzz target of cluster/intake, cluster/frame and raft/wire: what other nodes send.
+/* Fuzz target of cluster/frame_reader, cluster/frame and raft/wire: what other nodes send.
  *
  *   0  u8   bit 0: checksums are put right; bit 1: the limit is that of a hello; the
  *           rest: size of a piece, less one
@@ -11,7 +11,7 @@
 #include "base/crc32c.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "cluster/intake.h"
+#include "cluster/frame_reader.h"
 #include "raft/members.h"
 #include "raft/wire.h"
 #include "tests/fuzz/fuzz.h"

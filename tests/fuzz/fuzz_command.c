@@ -1,14 +1,14 @@
-/* Fuzz target of control/remote, the arguments of commands and base/calendar. The input is
+/* Fuzz target of admin/json_request, the arguments of commands and base/calendar. The input is
  * an administrator's request of two words.
  *
  * Besides not crashing: only a command that asks for rights is let through, its words are
  * UTF-8, and a refusal has a code and a reason in UTF-8. */
+#include "admin/args.h"
+#include "admin/command.h"
+#include "admin/commands/table.h"
+#include "admin/json_request.h"
 #include "base/calendar.h"
 #include "base/text.h"
-#include "control/command.h"
-#include "control/commands_args.h"
-#include "control/commands_table.h"
-#include "control/remote.h"
 #include "tests/fuzz/fuzz.h"
 
 #define NOW_MS UINT64_C(1800000000000)

@@ -1,10 +1,10 @@
-/* Fuzz target of node/config: the configuration file.
+/* Fuzz target of config/config: the configuration file.
  *
  * The input is the file. Besides not crashing: read twice is the same; what is refused
  * is said with the file's name, and an unknown key with the line it stands in; what is
  * taken is in range, has no byte that a text cannot have, and written down again reads
  * as the same. */
-#include "node/config.h"
+#include "config/config.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <stdio.h>

@@ -11,7 +11,7 @@
  *    synced. */
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "raft/disk/inside.h"
+#include "raft/disk/internal.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/logmaker.h"
 
@@ -190,7 +190,7 @@ check_script(struct reader *r)
     uint32_t expected = logmaker_expected(&m, disk.boot.is_crashed, disk.boot.number);
     enum status status = scan(m.segments, m.segment_count, &found);
     if (status == ST_OK && found.has_record && found.first != 1) {
-        /* What is missing in front is for raft/disk/repair.c to see, which refuses too.
+        /* What is missing in front is for raft/disk/recovery.c to see, which refuses too.
          */
         disk_scan_fini(&found);
         status = ST_CORRUPT;

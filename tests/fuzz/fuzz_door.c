@@ -1,11 +1,11 @@
-/* Fuzz target of protocol/websocket/door: a whole connection, its broker at once.
+/* Fuzz target of protocol/websocket/websocket: a whole connection, its broker at once.
  *
  * The first byte: 1, what follows begins behind a good HTTP upgrade; the second: how many
  * bytes come at a time. Besides not crashing: each request is answered, and then none
  * counts any more. */
-#include "protocol/websocket/door.h"
+#include "protocol/websocket/websocket.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/unit/wire/sockets.h"
+#include "tests/unit/protocol/sockets.h"
 
 static void
 answer_all(struct sockets *s)

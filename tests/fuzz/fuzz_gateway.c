@@ -8,8 +8,8 @@
  *
  * Besides not crashing and not leaking: what the leader has read travels again; a delivery has
  * the bytes that its fields speak of; a gateway answers no request twice. */
-#include "gateway/loans.h"
-#include "parcel/call.h"
+#include "gateway/body_ref.h"
+#include "rpc/api_request.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/gateway/travel.h"
 

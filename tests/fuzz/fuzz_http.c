@@ -1,10 +1,10 @@
-/* Fuzz target of wire/http: the handshake.
+/* Fuzz target of protocol/websocket/handshake: the handshake.
  *
  * Besides not crashing: what is taken is taken at its exact size, no part of it is, and
  * the answer is a response. */
 #include "base/limits.h"
+#include "protocol/websocket/handshake.h"
 #include "tests/fuzz/fuzz.h"
-#include "wire/http.h"
 
 #include <string.h>
 

@@ -1,4 +1,4 @@
-/* Fuzz target of queue/image_loader: a snapshot's image.
+/* Fuzz target of queue/snapshot_read: a snapshot's image.
  *
  *   0  u8   bit 0: checksums of bodies are put right; bit 1: a trailer is put behind
  *           it, with the right counts and digest; the rest: size of a piece, less one
@@ -11,9 +11,9 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "queue/digest.h"
-#include "queue/history.h"
-#include "queue/image.h"
-#include "queue/image_format.h"
+#include "queue/snapshot_format.h"
+#include "queue/snapshot_write.h"
+#include "queue/stats_history.h"
 #include "tests/fuzz/good.h"
 
 #include <string.h>

@@ -12,10 +12,10 @@
  * replicated, and an image of the end loads as that. */
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "queue/image.h"
-#include "queue/journal.h"
 #include "queue/record_skip.h"
 #include "queue/salvage.h"
+#include "queue/snapshot_write.h"
+#include "queue/undo.h"
 #include "tests/fuzz/good.h"
 #include "tests/fuzz/records_fit.h"
 

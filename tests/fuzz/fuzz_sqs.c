@@ -10,13 +10,13 @@
  * what the door asks of the core is within the contract. */
 #include "base/json_walk.h"
 #include "base/text.h"
+#include "protocol/http/header.h"
 #include "protocol/http/request.h"
 #include "protocol/http/xml.h"
 #include "protocol/sqs/canonical.h"
-#include "protocol/sqs/door.h"
+#include "protocol/sqs/internal.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/unit/sqs/core.h"
-#include "wire/head.h"
+#include "tests/unit/protocol/sqs/core.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,30 +1,30 @@
-# The libFuzzer targets of src/wire and src/protocol. Included only with --enable-fuzz.
+# The libFuzzer targets of src/protocol and src/protocol. Included only with --enable-fuzz.
 check_PROGRAMS += tests/fuzz/fuzz-http tests/fuzz/fuzz-frames tests/fuzz/fuzz-request \
 	tests/fuzz/fuzz-inflate tests/fuzz/fuzz-door
 
 tests_fuzz_fuzz_http_SOURCES = tests/fuzz/fuzz_http.c tests/fuzz/fuzz.h
-tests_fuzz_fuzz_http_LDADD = $(PROTOCOL_LIBS)
+tests_fuzz_fuzz_http_LDADD = $(WEBSOCKET_LIBS)
 tests_fuzz_fuzz_http_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
 
 tests_fuzz_fuzz_frames_SOURCES = tests/fuzz/fuzz_frames.c tests/fuzz/fuzz.h
-tests_fuzz_fuzz_frames_LDADD = $(PROTOCOL_LIBS)
+tests_fuzz_fuzz_frames_LDADD = $(WEBSOCKET_LIBS)
 tests_fuzz_fuzz_frames_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
 
 tests_fuzz_fuzz_request_SOURCES = tests/fuzz/fuzz_request.c tests/fuzz/fuzz.h
-tests_fuzz_fuzz_request_LDADD = $(PROTOCOL_LIBS)
+tests_fuzz_fuzz_request_LDADD = $(WEBSOCKET_LIBS)
 tests_fuzz_fuzz_request_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
 
 tests_fuzz_fuzz_inflate_SOURCES = tests/fuzz/fuzz_inflate.c tests/fuzz/fuzz.h
-tests_fuzz_fuzz_inflate_LDADD = $(PROTOCOL_LIBS)
+tests_fuzz_fuzz_inflate_LDADD = $(WEBSOCKET_LIBS)
 tests_fuzz_fuzz_inflate_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
 
 check_PROGRAMS += tests/fuzz/fuzz-sqs
-tests_fuzz_fuzz_sqs_SOURCES = tests/fuzz/fuzz_sqs.c tests/fuzz/fuzz.h tests/unit/sqs/core.c tests/unit/sqs/core.h
+tests_fuzz_fuzz_sqs_SOURCES = tests/fuzz/fuzz_sqs.c tests/fuzz/fuzz.h tests/unit/protocol/sqs/core.c tests/unit/protocol/sqs/core.h
 tests_fuzz_fuzz_sqs_LDADD = $(SQS_LIBS)
 tests_fuzz_fuzz_sqs_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
 tests_fuzz_fuzz_door_SOURCES = tests/fuzz/fuzz_door.c tests/fuzz/fuzz.h \
-	tests/unit/wire/sockets.c tests/unit/wire/sockets.h
-tests_fuzz_fuzz_door_LDADD = $(PROTOCOL_LIBS)
+	tests/unit/protocol/sockets.c tests/unit/protocol/sockets.h
+tests_fuzz_fuzz_door_LDADD = $(WEBSOCKET_LIBS)
 tests_fuzz_fuzz_door_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
 
 check_PROGRAMS += tests/fuzz/fuzz-amqp

@@ -2,7 +2,7 @@
 check_PROGRAMS += tests/fuzz/fuzz-access tests/fuzz/fuzz-exchange tests/fuzz/fuzz-smq tests/fuzz/fuzz-xml
 
 tests_fuzz_fuzz_access_SOURCES = tests/fuzz/fuzz_access.c tests/fuzz/fuzz.h
-tests_fuzz_fuzz_access_LDADD = $(PARCEL_LIBS)
+tests_fuzz_fuzz_access_LDADD = $(RPC_LIBS)
 tests_fuzz_fuzz_access_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
 
 tests_fuzz_fuzz_exchange_SOURCES = tests/fuzz/fuzz_exchange.c tests/fuzz/fuzz.h

@@ -3,11 +3,11 @@
 
 #include "base/limits.h"
 #include "queue/access.h"
+#include "queue/bulk.h"
 #include "queue/format_version.h"
 #include "queue/leased.h"
-#include "queue/run.h"
 #include "queue/subscription.h"
-#include "queue/sweep.h"
+#include "queue/task.h"
 #include "queue/topic.h"
 
 #include <string.h>

@@ -7,8 +7,8 @@
 #define HF_TESTS_RECORDS_FIT_H
 
 #include "queue/envelope.h"
-#include "queue/run.h"
 #include "queue/state.h"
+#include "queue/task.h"
 
 struct fit {
     struct state *state;

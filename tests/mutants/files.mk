@@ -2,8 +2,8 @@
 # and takes the rest from the libraries.
 MUTANTS = \
 	tests/mutants/raft/rlog_elect.c \
-	tests/mutants/raft/rlog_gate.c \
-	tests/mutants/raft/rlog_offer.c \
+	tests/mutants/raft/rlog_recovery.c \
+	tests/mutants/raft/rlog_snapshot_send.c \
 	tests/mutants/raft/rlog_receive.c \
 	tests/mutants/raft/rlog_send.c \
 	tests/mutants/raft/rlog_snapshot.c \

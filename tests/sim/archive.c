@@ -2,7 +2,7 @@
  * when the node's loop turns, and a sync keeps it busy for a while. */
 #include "sim.h"
 
-#include "archive/keeper.h"
+#include "archive/store.h"
 #include "base/mem.h"
 #include "tests/unit/archive/memfiles.h"
 

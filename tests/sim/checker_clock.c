@@ -7,7 +7,7 @@
  *                    clocks, or approaches them at half speed if it is ahead.
  *
  * All comparisons use offsets: a clock's time minus the true time. */
-#include "replica/timekeeper.h"
+#include "replica/clock.h"
 #include "sim.h"
 
 #define START_MS    UINT64_C(1790000000000)

@@ -3,11 +3,11 @@
  * changes them unseen. */
 #include "checker.h"
 
-#include "broker/inside.h"
+#include "broker/internal.h"
 #include "links.h"
 #include "pull.h"
 #include "queue/leased.h"
-#include "queue/trail.h"
+#include "queue/message_history.h"
 #include "queue/waiting.h"
 #include "topics.h"
 #include "words.h"

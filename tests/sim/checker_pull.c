@@ -14,8 +14,8 @@
  * Leases are written and not synced: in MODE_CHAOS a machine crash may undo one. */
 #include "base/mem.h"
 #include "client.h"
-#include "parcel/failure.h"
-#include "queue/trail.h"
+#include "queue/message_history.h"
+#include "rpc/error.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -9,7 +9,7 @@
  *  run-ends   at the end no run is running, and none has left a message behind. */
 #include "client.h"
 #include "mutant.h"
-#include "queue/run.h"
+#include "queue/task.h"
 
 #include <string.h>
 

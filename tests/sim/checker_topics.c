@@ -10,8 +10,8 @@
  * Gaps are allowed only when a full disk has cost the archive something. */
 #include "topics.h"
 
-#include "queue/run.h"
 #include "queue/subscription.h"
+#include "queue/task.h"
 #include "queue/topic.h"
 
 #include <inttypes.h>

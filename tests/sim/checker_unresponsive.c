@@ -8,9 +8,9 @@
  *
  * The times are the simulator's own record of arrivals, not the heartbeat fields of the frames.
  * The rule for released messages (undelivered) is in checker_pull.c. */
-#include "broker/inside.h"
+#include "broker/internal.h"
 #include "checker.h"
-#include "gateway/inside.h"
+#include "gateway/internal.h"
 #include "pull.h"
 #include "words.h"
 

@@ -11,7 +11,7 @@
 
 #include "base/mem.h"
 #include "client.h"
-#include "gateway/inside.h"
+#include "gateway/internal.h"
 
 #include <string.h>
 

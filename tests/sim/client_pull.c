@@ -5,7 +5,7 @@
 #include "client.h"
 
 #include "broker/broker.h"
-#include "broker/runner.h"
+#include "broker/task.h"
 
 #include <assert.h>
 

@@ -4,7 +4,7 @@
 
 #include "broker/access.h"
 #include "broker/operate.h"
-#include "queue/sweep.h"
+#include "queue/bulk.h"
 
 static bool
 is_fit(const struct sim *s, const struct known *m)

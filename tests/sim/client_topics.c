@@ -1,7 +1,7 @@
 /* Clients of topics: the publisher, who is the operator too, and the consumers. */
 #include "client.h"
 
-#include "broker/runner.h"
+#include "broker/task.h"
 #include "broker/topics.h"
 
 #include <assert.h>

@@ -5,7 +5,7 @@
 
 #include "base/mem.h"
 #include "checker.h"
-#include "parcel/call.h"
+#include "rpc/api_request.h"
 #include "words.h"
 
 #include <assert.h>

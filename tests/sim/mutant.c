@@ -86,7 +86,7 @@ static const struct mutant mutants[] = {
      .needs_members = true},
     /* The restart gate. Not here: a leader that counts for ever what a peer has lost
      * (LOST_TAIL). The peer gets a snapshot in the end, so that it costs time alone;
-     * tests/unit/raft/test_gate.c has a directed test. */
+     * tests/unit/raft/test_recovery.c has a directed test. */
     {.name = "gate", .what = "no restart gate", .broken = BROKEN_GATE},
     {.name = "term",
      .what = "the commit of any term opens the gate",

@@ -2,7 +2,7 @@
  * describes each mutant. */
 #include "broker/clock.h"
 #include "mutant.h"
-#include "replica/timekeeper.h"
+#include "replica/clock.h"
 
 WRAPPED(timekeeper_tick);
 WRAPPED(timekeeper_lead);

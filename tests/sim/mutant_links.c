@@ -1,10 +1,10 @@
 /* The mutants of links, times to live and reasons, made as those of mutant_wrap.c are. */
-#include "broker/inside.h"
+#include "broker/internal.h"
 #include "broker/link.h"
 #include "broker/publish.h"
 #include "broker/settle.h"
 #include "mutant.h"
-#include "queue/trail.h"
+#include "queue/message_history.h"
 
 WRAPPED(link_credit);
 WRAPPED(link_detach);

@@ -1,12 +1,12 @@
 /* The mutants of repeated publishes, retention and runs, made as those of mutant_wrap.c
  * are. */
-#include "broker/call.h"
+#include "broker/api.h"
 #include "broker/timer.h"
 #include "mutant.h"
-#include "parcel/failure.h"
 #include "queue/admin.h"
 #include "queue/dedup.h"
-#include "queue/run.h"
+#include "queue/task.h"
+#include "rpc/error.h"
 
 struct queue *__real_queue_create(struct state *s,
                                   uint32_t number,

@@ -1,10 +1,10 @@
 /* Between gateway, hub and broker, made as mutant_wrap.c is: here the checker sees words on
  * their way (words.h), and here are the mutants of clients that stay. */
-#include "broker/inside.h"
+#include "broker/internal.h"
 #include "broker/session.h"
 #include "checker.h"
-#include "gateway/inside.h"
-#include "parcel/call.h"
+#include "gateway/internal.h"
+#include "rpc/api_request.h"
 #include "words.h"
 
 WRAPPED(broker_handle);

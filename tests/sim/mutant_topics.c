@@ -1,9 +1,9 @@
 /* The mutants of topics, made as those of mutant_wrap.c are. All nodes break the rule alike, so
  * that checker_topics.c has to find it, and not the comparison of their states. */
-#include "broker/inside.h"
+#include "broker/internal.h"
 #include "broker/topics.h"
 #include "mutant.h"
-#include "queue/journal_notes.h"
+#include "queue/undo_records.h"
 
 WRAPPED(filter_passes);
 WRAPPED(queue_replay);

@@ -2,15 +2,15 @@
  * the parts of the real code (--wrap, files.mk): a call of NAME comes to __wrap_NAME,
  * and __real_NAME is the real one. Without a mutant each passes on what it is given. */
 #include "broker/batch.h"
-#include "broker/effects.h"
-#include "broker/inside.h"
+#include "broker/internal.h"
+#include "broker/outbox.h"
 #include "mutant.h"
 #include "queue/admin.h"
-#include "queue/image.h"
-#include "queue/journal_notes.h"
+#include "queue/index.h"
 #include "queue/leased.h"
 #include "queue/move.h"
-#include "queue/place.h"
+#include "queue/snapshot_write.h"
+#include "queue/undo_records.h"
 #include "queue/waiting.h"
 
 #include <string.h>

@@ -14,7 +14,7 @@
 #include "gateway/frame.h"
 #include "raft/members.h"
 #include "raft/wire.h"
-#include "replica/timekeeper.h"
+#include "replica/clock.h"
 #include "words.h"
 
 #include <string.h>
@@ -239,7 +239,7 @@ log_small(struct sim *s, const struct rlog_frame *frame)
                 frame->head.data[1] != 0 ? ", leads" : "");
 }
 
-/* The head of the frame that has holes (gateway/loans.h), which is never in one. */
+/* The head of the frame that has holes (gateway/body_ref.h), which is never in one. */
 static struct rlog_frame
 without_loans(struct slice head)
 {

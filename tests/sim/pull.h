@@ -2,7 +2,7 @@
 #ifndef HF_SIM_PULL_H
 #define HF_SIM_PULL_H
 
-#include "parcel/call.h"
+#include "rpc/api_request.h"
 #include "sim.h"
 
 #define PULL_QUEUE      "pull"

@@ -13,11 +13,11 @@
 
 #include "base/blob.h"
 #include "mutant.h"
-#include "parcel/parcel.h"
 #include "plan.h"
 #include "queue/state.h"
 #include "raft/rlog_disk.h"
 #include "replica/replica.h"
+#include "rpc/rpc.h"
 
 #define SIM_NODES_MAX   5
 #define SIM_CLIENTS_MAX 31

@@ -7,7 +7,7 @@
 #ifndef HF_SIM_TOPICS_H
 #define HF_SIM_TOPICS_H
 
-#include "parcel/call.h"
+#include "rpc/api_request.h"
 #include "sim.h"
 
 #define NEWS_MESSAGES 400

@@ -11,7 +11,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_batch.c \
 	tests/unit/broker/test_bounds.c \
 	tests/unit/broker/test_bulk.c \
-	tests/unit/broker/test_call.c \
+	tests/unit/broker/test_api.c \
 	tests/unit/broker/test_clock.c \
 	tests/unit/broker/test_damaged.c \
 	tests/unit/broker/test_entry_size.c \
@@ -22,12 +22,12 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_link.c \
 	tests/unit/broker/test_login.c \
 	tests/unit/broker/test_model.c \
-	tests/unit/broker/test_parcel.c \
+	tests/unit/broker/test_rpc.c \
 	tests/unit/broker/test_queues.c \
 	tests/unit/broker/test_replay.c \
 	tests/unit/broker/test_room.c \
 	tests/unit/broker/test_rows.c \
-	tests/unit/broker/test_runs.c \
+	tests/unit/broker/test_tasks.c \
 	tests/unit/broker/test_send.c \
 	tests/unit/broker/test_topics.c \
 	tests/unit/broker/test_validation.c \

@@ -1,13 +1,13 @@
 # One program a folder, named tests/unit/test-FOLDER (check_PROGRAMS; run by tests/run unit).
 # What they share comes last in the line of libraries. Only what asserts has a call to wrap.
 check_LIBRARIES += tests/unit/libunit.a
-tests_unit_libunit_a_SOURCES = tests/unit/folder.c tests/unit/folder.h tests/unit/marks.c
+tests_unit_libunit_a_SOURCES = tests/unit/temp_dir.c tests/unit/temp_dir.h tests/unit/marks.c
 UNIT_LIBS = tests/unit/libunit.a $(CHECK_LIBS)
 
 include $(srcdir)/tests/unit/base.mk
 include $(srcdir)/tests/unit/queue.mk
 include $(srcdir)/tests/unit/broker.mk
-include $(srcdir)/tests/unit/wire.mk
+include $(srcdir)/tests/unit/protocol.mk
 include $(srcdir)/tests/unit/amqp.mk
 include $(srcdir)/tests/unit/http.mk
 include $(srcdir)/tests/unit/smq.mk
@@ -20,9 +20,11 @@ include $(srcdir)/tests/unit/replica.mk
 include $(srcdir)/tests/unit/gateway.mk
 include $(srcdir)/tests/unit/net.mk
 include $(srcdir)/tests/unit/auth.mk
-include $(srcdir)/tests/unit/insight.mk
+include $(srcdir)/tests/unit/diagnostics.mk
 include $(srcdir)/tests/unit/node.mk
-include $(srcdir)/tests/unit/control.mk
+include $(srcdir)/tests/unit/backup.mk
+include $(srcdir)/tests/unit/config.mk
+include $(srcdir)/tests/unit/metrics.mk
 include $(srcdir)/tests/unit/server.mk
 include $(srcdir)/tests/unit/ctl.mk
 include $(srcdir)/tests/unit/client.mk

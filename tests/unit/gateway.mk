@@ -6,8 +6,8 @@ tests_unit_test_gateway_SOURCES = \
 	tests/unit/gateway/suites.h \
 	tests/unit/gateway/test_channel.c \
 	tests/unit/gateway/test_down.c \
-	tests/unit/gateway/test_hub.c \
-	tests/unit/gateway/test_stay.c \
+	tests/unit/gateway/test_leader.c \
+	tests/unit/gateway/test_failover.c \
 	tests/unit/gateway/test_up.c \
 	tests/unit/gateway/travel.h \
 	tests/unit/replica/three.c tests/unit/replica/three.h \

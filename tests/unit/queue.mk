@@ -7,15 +7,15 @@ tests_unit_test_queue_SOURCES = \
 	tests/unit/queue/test_access.c \
 	tests/unit/queue/test_apply.c \
 	tests/unit/queue/test_epoch.c \
-	tests/unit/queue/test_history.c \
-	tests/unit/queue/test_image.c \
-	tests/unit/queue/test_image_bad.c \
-	tests/unit/queue/test_journal.c \
+	tests/unit/queue/test_stats_history.c \
+	tests/unit/queue/test_snapshot.c \
+	tests/unit/queue/test_snapshot_invalid.c \
+	tests/unit/queue/test_undo.c \
 	tests/unit/queue/test_format_version.c \
 	tests/unit/queue/test_model.c \
 	tests/unit/queue/test_record.c \
 	tests/unit/queue/test_salvage.c \
 	tests/unit/queue/test_settings.c \
-	tests/unit/queue/test_sweep.c \
-	tests/unit/queue/test_trail.c
+	tests/unit/queue/test_bulk.c \
+	tests/unit/queue/test_message_history.c
 tests_unit_test_queue_LDADD = src/queue/libqueue.a src/base/libbase.a $(UNIT_LIBS) $(YAJL_LIBS)

@@ -11,20 +11,20 @@ tests_unit_test_raft_SOURCES = \
 	tests/unit/raft/test_conflict.c \
 	tests/unit/raft/test_heard.c \
 	tests/unit/raft/test_disk.c \
-	tests/unit/raft/test_disk_aside.c \
+	tests/unit/raft/test_disk_quarantine.c \
 	tests/unit/raft/test_disk_check.c \
 	tests/unit/raft/test_disk_damage.c \
 	tests/unit/raft/test_disk_failures.c \
 	tests/unit/raft/test_disk_full.c \
 	tests/unit/raft/test_disk_install.c \
-	tests/unit/raft/test_disk_seed.c \
+	tests/unit/raft/test_disk_restore.c \
 	tests/unit/raft/test_elect.c \
 	tests/unit/raft/test_format.c \
-	tests/unit/raft/test_gate.c \
+	tests/unit/raft/test_recovery.c \
 	tests/unit/raft/test_guards.c \
 	tests/unit/raft/test_rejoin.c \
 	tests/unit/raft/test_rlog.c \
-	tests/unit/raft/test_room.c \
+	tests/unit/raft/test_disk_health.c \
 	tests/unit/raft/test_rules.c \
 	tests/unit/raft/test_snapshots.c \
 	tests/unit/raft/test_wire.c \

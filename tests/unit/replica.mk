@@ -3,11 +3,11 @@ check_PROGRAMS += tests/unit/test-replica
 tests_unit_test_replica_SOURCES = \
 	tests/unit/replica/main.c \
 	tests/unit/replica/suites.h \
-	tests/unit/replica/test_agreement.c \
+	tests/unit/replica/test_consistency.c \
 	tests/unit/replica/test_archiving.c \
 	tests/unit/replica/test_disk.c \
 	tests/unit/replica/test_replica.c \
-	tests/unit/replica/test_timekeeper.c \
+	tests/unit/replica/test_clock.c \
 	tests/unit/replica/three.c tests/unit/replica/three.h \
 	tests/unit/archive/memfiles.c tests/unit/archive/memfiles.h \
 	tests/unit/raft/memdisk.c \

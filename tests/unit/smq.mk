@@ -1,11 +1,11 @@
 # The unit tests of src/protocol/smq, one file a module.
 check_PROGRAMS += tests/unit/test-smq
 tests_unit_test_smq_SOURCES = \
-	tests/unit/smq/main.c \
-	tests/unit/smq/rig.c tests/unit/smq/rig.h \
-	tests/unit/smq/suites.h \
-	tests/unit/smq/test_clients.c \
-	tests/unit/smq/test_message.c \
-	tests/unit/smq/test_queue.c \
-	tests/unit/smq/test_signature.c
+	tests/unit/protocol/smq/main.c \
+	tests/unit/protocol/smq/rig.c tests/unit/protocol/smq/rig.h \
+	tests/unit/protocol/smq/suites.h \
+	tests/unit/protocol/smq/test_clients.c \
+	tests/unit/protocol/smq/test_message.c \
+	tests/unit/protocol/smq/test_queue.c \
+	tests/unit/protocol/smq/test_signature.c
 tests_unit_test_smq_LDADD = $(SMQ_LIBS) $(UNIT_LIBS)

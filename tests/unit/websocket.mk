@@ -1,22 +1,25 @@
 # The unit tests of src/protocol/websocket, one file a module.
 check_PROGRAMS += tests/unit/test-websocket
 tests_unit_test_websocket_SOURCES = \
-	tests/unit/websocket/main.c \
-	tests/unit/websocket/parse.c tests/unit/websocket/parse.h \
-	tests/unit/websocket/suites.h \
-	tests/unit/websocket/test_deflate.c \
-	tests/unit/websocket/test_delivery.c \
-	tests/unit/websocket/test_door.c \
-	tests/unit/websocket/test_frame_write.c \
-	tests/unit/websocket/test_reason.c \
-	tests/unit/websocket/test_reply.c \
-	tests/unit/websocket/test_request_admin.c \
-	tests/unit/websocket/test_request_login.c \
-	tests/unit/websocket/test_request_memory.c \
-	tests/unit/websocket/test_request_publish.c \
-	tests/unit/websocket/test_request_subscriber.c \
-	tests/unit/websocket/test_frame.c \
-	tests/unit/websocket/test_frame_limits.c \
-	tests/unit/websocket/transcript.c tests/unit/websocket/transcript.h \
-	tests/unit/wire/sockets.c tests/unit/wire/sockets.h
-tests_unit_test_websocket_LDADD = $(PROTOCOL_LIBS) $(UNIT_LIBS)
+	tests/unit/protocol/websocket/test_host.c \
+	tests/unit/protocol/websocket/test_handshake.c \
+	tests/unit/protocol/websocket/test_extensions.c \
+	tests/unit/protocol/websocket/main.c \
+	tests/unit/protocol/websocket/parse.c tests/unit/protocol/websocket/parse.h \
+	tests/unit/protocol/websocket/suites.h \
+	tests/unit/protocol/websocket/test_deflate.c \
+	tests/unit/protocol/websocket/test_delivery.c \
+	tests/unit/protocol/websocket/test_websocket.c \
+	tests/unit/protocol/websocket/test_frame_write.c \
+	tests/unit/protocol/websocket/test_reason.c \
+	tests/unit/protocol/websocket/test_reply.c \
+	tests/unit/protocol/websocket/test_request_admin.c \
+	tests/unit/protocol/websocket/test_request_login.c \
+	tests/unit/protocol/websocket/test_request_memory.c \
+	tests/unit/protocol/websocket/test_request_publish.c \
+	tests/unit/protocol/websocket/test_request_subscriber.c \
+	tests/unit/protocol/websocket/test_frame.c \
+	tests/unit/protocol/websocket/test_frame_limits.c \
+	tests/unit/protocol/websocket/transcript.c tests/unit/protocol/websocket/transcript.h \
+	tests/unit/protocol/sockets.c tests/unit/protocol/sockets.h
+tests_unit_test_websocket_LDADD = $(WEBSOCKET_LIBS) $(UNIT_LIBS)

@@ -1,8 +1,8 @@
 /* The keeper's thread: jobs first, then a step of its own work, then sleep. */
 #include "archive/disk/thread.h"
 
-#include "archive/disk/folder.h"
-#include "archive/keeper.h"
+#include "archive/disk/dir.h"
+#include "archive/store.h"
 #include "base/list.h"
 #include "base/log.h"
 #include "base/mem.h"

@@ -1,6 +1,6 @@
 // One subscriber's session. A message is in hand from its delivery until the server confirms our answer.
 import { Code, HoldfastError, refusal } from "./errors.js";
-import { Link, after } from "./link.js";
+import { Link, after } from "./connection.js";
 
 const CANNOT_RESUME = 109;
 const NOT_HELD = 301;

@@ -2,7 +2,7 @@
 import { readFile } from "node:fs/promises";
 import { Consumer } from "./consumer.js";
 import { Code, HoldfastError, check } from "./errors.js";
-import { Link, after } from "./link.js";
+import { Link, after } from "./connection.js";
 import { Publisher } from "./publisher.js";
 
 export { reject } from "./consumer.js";

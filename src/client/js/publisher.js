@@ -1,7 +1,7 @@
 // Keeps every publish until it is answered, and sends the unanswered ones again, in order, after each login.
 import { randomUUID } from "node:crypto";
 import { Code, HoldfastError, check, refusal } from "./errors.js";
-import { Link } from "./link.js";
+import { Link } from "./connection.js";
 
 // The range of a queue's max-ws-msg-len.
 const ALWAYS_FITS = 1024;

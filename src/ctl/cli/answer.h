@@ -13,7 +13,7 @@ bool answer_next(struct slice *rest, struct slice *ret_element);
 /* A member of an object that was parsed; 0, false or empty when it is not there or of
  * another kind. */
 uint64_t answer_u64(const struct json_object *o, const char *key);
-/* What a queue's reply says: of parcel/failure.h, 0 for success. */
+/* What a queue's reply says: of rpc/error.h, 0 for success. */
 uint16_t answer_code(const struct json_object *reply);
 bool answer_bool(const struct json_object *o, const char *key);
 struct slice answer_text(const struct json_object *o, const char *key); /* escaped */

@@ -5,12 +5,12 @@
 
 #include "base/json.h"
 #include "ctl/cli/options.h"
-#include "parcel/failure.h"
+#include "rpc/error.h"
 
 /* Not there: CTL_NOT_FOUND; no right: CTL_DENIED; there already: CTL_EXISTS; else
  * CTL_FAILED. */
 enum ctl_exit exit_of_errno(int error);
-/* code: of parcel/failure.h, or 0. */
+/* code: of rpc/error.h, or 0. */
 enum ctl_exit exit_of_reply(uint16_t code);
 /* A close code that says what was wrong is a refusal; without one, or with another, the
  * connection broke. */

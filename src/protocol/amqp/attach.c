@@ -5,7 +5,7 @@
  *
  * Nothing of a link outlives it, so our answer never has an unsettled map: by section
  * 3.4.6 a client that resumes sends again what it has not seen settled. */
-#include "protocol/amqp/inside.h"
+#include "protocol/amqp/internal.h"
 
 #include <string.h>
 

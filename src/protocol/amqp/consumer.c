@@ -4,7 +4,7 @@
  * becomes frames at the end of a turn, as far as the link's credit, the session's window
  * and the room in the output allow. The broker knows the credit too, but the client may
  * take it back while deliveries are on their way here: these go back unseen. */
-#include "protocol/amqp/inside.h"
+#include "protocol/amqp/internal.h"
 
 #include "base/mem.h"
 #include "protocol/amqp/message.h"

@@ -1,7 +1,7 @@
 /* Errors: the condition follows from what a client can do about the failure. */
 #include "protocol/amqp/error.h"
 
-#include "parcel/failure.h"
+#include "rpc/error.h"
 
 struct amqp_error
 amqp_error_of(unsigned code)

@@ -14,7 +14,7 @@ struct amqp_error {
 #define AMQP_FINE                     ((struct amqp_error){NULL, NULL})
 #define AMQP_BECAUSE(condition, text) ((struct amqp_error){"amqp:" condition, text})
 
-/* Of a code of parcel/failure.h. */
+/* Of a code of rpc/error.h. */
 struct amqp_error amqp_error_of(unsigned code);
 
 #endif

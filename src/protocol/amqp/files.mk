@@ -1,13 +1,13 @@
-# The AMQP 1.0 door; inside.h says what is where.
+# The AMQP 1.0 door; internal.h says what is where.
 noinst_LIBRARIES += src/protocol/amqp/libamqp.a
 src_protocol_amqp_libamqp_a_SOURCES = \
+	src/protocol/amqp/amqp.c src/protocol/amqp/amqp.h \
 	src/protocol/amqp/attach.c \
 	src/protocol/amqp/consumer.c \
-	src/protocol/amqp/door.c src/protocol/amqp/door.h \
 	src/protocol/amqp/encode.c src/protocol/amqp/encode.h \
 	src/protocol/amqp/error.c src/protocol/amqp/error.h \
 	src/protocol/amqp/frames.c \
-	src/protocol/amqp/inside.h \
+	src/protocol/amqp/internal.h \
 	src/protocol/amqp/link.c \
 	src/protocol/amqp/login.c \
 	src/protocol/amqp/message.c src/protocol/amqp/message.h \

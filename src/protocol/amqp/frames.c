@@ -8,7 +8,7 @@
  *   8      ...  the performative, a described list; after a transfer its payload
  *
  * All that is written here fits AMQP_LEAST_FRAME_BYTES. */
-#include "protocol/amqp/inside.h"
+#include "protocol/amqp/internal.h"
 
 struct amqp_frame
 amqp_frame_begin(struct amqp *a,

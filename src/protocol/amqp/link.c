@@ -2,7 +2,7 @@
  *
  * We never detach a link while the broker owes it an answer, so a producer hears the
  * outcome of every message that was stored. */
-#include "protocol/amqp/inside.h"
+#include "protocol/amqp/internal.h"
 
 #include "base/mem.h"
 

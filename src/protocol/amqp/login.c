@@ -3,7 +3,7 @@
  *
  * A login lasts as long as what it was made with: the connection remembers a hash of the
  * secret, and is held against the keys again whenever these have changed. */
-#include "protocol/amqp/inside.h"
+#include "protocol/amqp/internal.h"
 
 #include <openssl/crypto.h>
 #include <openssl/sha.h>

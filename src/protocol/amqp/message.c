@@ -5,7 +5,7 @@
 #include "base/text.h"
 #include "protocol/amqp/encode.h"
 #include "protocol/content/content.h"
-#include "protocol/content/facts.h"
+#include "protocol/content/system_attributes.h"
 
 #include <openssl/sha.h>
 #include <string.h>

@@ -1,10 +1,10 @@
 /* Message: between AMQP's sections and the engine's fields. A message that came by AMQP
  * is kept as it came, and leaves so but for the counts in its header and, from a
- * topic, for the annotations that say so (protocol/content/facts.h). Pure. */
+ * topic, for the annotations that say so (protocol/content/system_attributes.h). Pure. */
 #ifndef HF_PROTOCOL_AMQP_MESSAGE_H
 #define HF_PROTOCOL_AMQP_MESSAGE_H
 
-#include "protocol/amqp/door.h"
+#include "protocol/amqp/amqp.h"
 #include "protocol/amqp/error.h"
 #include "protocol/content/amqp_sections.h"
 

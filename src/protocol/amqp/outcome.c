@@ -2,7 +2,7 @@
  *
  * A client that gives an outcome without settling is answered when the outcome is
  * committed: so it can know that a message will not come again. */
-#include "protocol/amqp/inside.h"
+#include "protocol/amqp/internal.h"
 
 #include <string.h>
 

@@ -2,7 +2,7 @@
  * (sections 2.6.12 to 2.6.14). A message is accepted when it is committed.
  *
  * A message in one frame is copied once, from the frame to where the queue keeps it. */
-#include "protocol/amqp/inside.h"
+#include "protocol/amqp/internal.h"
 
 #include "protocol/amqp/message.h"
 

@@ -3,7 +3,7 @@
  * What is wrong with a message rejects the message, and what is wrong with a link
  * detaches the link. A client that breaks the rules of sessions has lost count of its own
  * state: its connection is closed. */
-#include "protocol/amqp/inside.h"
+#include "protocol/amqp/internal.h"
 
 #include "base/mem.h"
 

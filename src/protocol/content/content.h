@@ -7,7 +7,7 @@
 #define HF_PROTOCOL_CONTENT_CONTENT_H
 
 #include "base/blob.h"
-#include "parcel/parcel.h"
+#include "rpc/rpc.h"
 
 #define CONTENT_ATTRIBUTES 1024 /* so many are converted: the first ones */
 

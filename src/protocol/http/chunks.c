@@ -12,7 +12,7 @@
 #include "protocol/http/chunks.h"
 
 #include "base/limits.h"
-#include "wire/head.h"
+#include "protocol/http/header.h"
 
 #define SIZE_DIGITS 7
 

@@ -1,7 +1,7 @@
 /* Exchange: what both doors need to read a request. */
 #include "protocol/http/exchange.h"
 
-#include "wire/head.h"
+#include "protocol/http/header.h"
 
 #include <string.h>
 

@@ -13,9 +13,9 @@
 #define HF_PROTOCOL_HTTP_EXCHANGE_H
 
 #include "base/limits.h"
-#include "parcel/access.h"
-#include "parcel/call.h"
-#include "parcel/inquiry.h"
+#include "rpc/access.h"
+#include "rpc/admin_request.h"
+#include "rpc/api_request.h"
 
 struct http_header {
     struct slice name;  /* as it came */

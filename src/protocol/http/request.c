@@ -1,7 +1,7 @@
 /* Request: reading a head (RFC 9112 sections 3 to 7). */
 #include "protocol/http/request.h"
 
-#include "wire/head.h"
+#include "protocol/http/header.h"
 
 #include <string.h>
 

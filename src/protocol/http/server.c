@@ -14,9 +14,9 @@
 
 #include "base/mem.h"
 #include "protocol/http/chunks.h"
+#include "protocol/http/header.h"
 #include "protocol/http/request.h"
 #include "protocol/http/response.h"
-#include "wire/head.h"
 
 #include <assert.h>
 #include <string.h>

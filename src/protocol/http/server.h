@@ -7,7 +7,7 @@
 #ifndef HF_PROTOCOL_HTTP_SERVER_H
 #define HF_PROTOCOL_HTTP_SERVER_H
 
-#include "protocol/http/site.h"
+#include "protocol/http/context.h"
 
 /* What the socket side gives to each call, and gets. */
 struct http_io {

@@ -1,8 +1,8 @@
 /* Arguments: what the query says, numbers, and receipt handles. */
-#include "protocol/smq/door.h"
+#include "protocol/smq/internal.h"
 
 #include "base/uuid.h"
-#include "wire/head.h"
+#include "protocol/http/header.h"
 
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* Fault: the table, and what the core's failures are to SMQ. */
 #include "protocol/smq/fault.h"
 
-#include "parcel/failure.h"
+#include "rpc/error.h"
 
 #include <stdio.h>
 

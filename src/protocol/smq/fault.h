@@ -3,7 +3,7 @@
 #ifndef HF_PROTOCOL_SMQ_FAULT_H
 #define HF_PROTOCOL_SMQ_FAULT_H
 
-#include "parcel/call.h"
+#include "rpc/api_request.h"
 
 /* clang-format off */
 #define SMQ_FAULTS(X)                                                                  \

@@ -1,8 +1,9 @@
 # The door for clients of SMQ (MNS).
 noinst_LIBRARIES += src/protocol/smq/libsmq.a
 src_protocol_smq_libsmq_a_SOURCES = \
-	src/protocol/smq/arguments.c src/protocol/smq/door.h \
+	src/protocol/smq/arguments.c \
 	src/protocol/smq/fault.c src/protocol/smq/fault.h \
+	src/protocol/smq/internal.h \
 	src/protocol/smq/message.c \
 	src/protocol/smq/queue.c \
 	src/protocol/smq/reply.c \

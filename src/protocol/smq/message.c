@@ -1,10 +1,10 @@
 /* Messages: sending, receiving, peeking, deleting, and more time. */
-#include "protocol/smq/door.h"
+#include "protocol/smq/internal.h"
 
 #include "base/mem.h"
 #include "base/text.h"
 #include "protocol/content/content.h"
-#include "protocol/content/facts.h"
+#include "protocol/content/system_attributes.h"
 
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* Queues: making, changing, showing, deleting and listing them. */
-#include "protocol/smq/door.h"
+#include "protocol/smq/internal.h"
 
 #include <string.h>
 

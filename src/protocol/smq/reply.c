@@ -1,5 +1,5 @@
 /* Reply: headers, the root element with its namespace, and errors. */
-#include "protocol/smq/door.h"
+#include "protocol/smq/internal.h"
 
 void
 smq_reply_put_host(const struct smq_answer *a, struct bytes *out)

@@ -3,11 +3,11 @@
  * A request is checked from the outside in: signature, path, rights, query, XML, queue,
  * arguments. The queue is the core's to know; so a wrong argument becomes a question
  * whether the queue is there, and is told only if it is. */
-#include "protocol/smq/door.h"
+#include "protocol/smq/internal.h"
 
 #include "base/mem.h"
+#include "protocol/http/header.h"
 #include "protocol/smq/signature.h"
-#include "wire/head.h"
 
 #include <string.h>
 

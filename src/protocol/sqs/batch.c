@@ -1,7 +1,7 @@
 /* Batch: entries, each with a fate of its own. A single call is a batch of one whose
  * fate is the answer's. */
-#include "parcel/call.h"
-#include "protocol/sqs/door.h"
+#include "protocol/sqs/internal.h"
+#include "rpc/api_request.h"
 
 #include <assert.h>
 #include <stdio.h>

@@ -5,7 +5,7 @@
  * encoded anew. The path is encoded once more as it came. */
 #include "protocol/sqs/canonical.h"
 
-#include "wire/head.h"
+#include "protocol/http/header.h"
 
 #include <stdlib.h>
 #include <string.h>

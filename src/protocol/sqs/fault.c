@@ -1,8 +1,8 @@
 /* Faults: the table, and what the core's codes become. */
 #include "protocol/sqs/fault.h"
 
-#include "parcel/call.h"
-#include "parcel/failure.h"
+#include "rpc/api_request.h"
+#include "rpc/error.h"
 
 #include <assert.h>
 

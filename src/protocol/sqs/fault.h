@@ -69,7 +69,7 @@ sqs_fine(void)
     return (struct sqs_error){FAULT_NONE, 0};
 }
 
-/* Of a code that the core answers with (parcel/call.h); 0: none. What only some actions
+/* Of a code that the core answers with (rpc/api_request.h); 0: none. What only some actions
  * see otherwise is theirs to say. */
 struct sqs_error fault_of_code(uint16_t code);
 

@@ -4,12 +4,12 @@ src_protocol_sqs_libsqs_a_SOURCES = \
 	src/protocol/sqs/attributes.c src/protocol/sqs/attributes.h \
 	src/protocol/sqs/batch.c \
 	src/protocol/sqs/canonical.c src/protocol/sqs/canonical.h \
-	src/protocol/sqs/door.h \
 	src/protocol/sqs/fault.c src/protocol/sqs/fault.h \
 	src/protocol/sqs/handle.c src/protocol/sqs/handle.h \
 	src/protocol/sqs/input.c src/protocol/sqs/input.h \
 	src/protocol/sqs/input_form.c \
 	src/protocol/sqs/input_json.c \
+	src/protocol/sqs/internal.h \
 	src/protocol/sqs/members.h \
 	src/protocol/sqs/move.c \
 	src/protocol/sqs/output.c src/protocol/sqs/output.h \

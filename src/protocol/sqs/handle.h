@@ -6,7 +6,7 @@
 #ifndef HF_PROTOCOL_SQS_HANDLE_H
 #define HF_PROTOCOL_SQS_HANDLE_H
 
-#include "parcel/call.h"
+#include "rpc/api_request.h"
 
 #define HANDLE_TEXT_BYTES 32
 

@@ -1,8 +1,8 @@
 /* Move: tasks that take the messages of a dead letter queue back to where they came
  * from, or to another queue. */
-#include "parcel/call.h"
-#include "protocol/sqs/door.h"
 #include "protocol/sqs/handle.h"
+#include "protocol/sqs/internal.h"
+#include "rpc/api_request.h"
 
 #include <string.h>
 

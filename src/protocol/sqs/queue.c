@@ -1,7 +1,7 @@
 /* Queue: the actions that are about queues, and not about messages. */
-#include "parcel/call.h"
-#include "protocol/sqs/door.h"
+#include "protocol/sqs/internal.h"
 #include "protocol/sqs/queue_attributes.h"
+#include "rpc/api_request.h"
 
 #include <string.h>
 

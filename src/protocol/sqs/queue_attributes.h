@@ -2,7 +2,7 @@
 #ifndef HF_PROTOCOL_SQS_QUEUE_ATTRIBUTES_H
 #define HF_PROTOCOL_SQS_QUEUE_ATTRIBUTES_H
 
-#include "protocol/sqs/door.h"
+#include "protocol/sqs/internal.h"
 
 /* The attributes given, as settings of the call; is_new: the queue is to be made. */
 struct sqs_error

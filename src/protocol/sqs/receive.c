@@ -1,11 +1,11 @@
 /* Receive: messages on their way out, and what clients do with the handles they got. */
 #include "base/text.h"
-#include "parcel/call.h"
-#include "protocol/content/facts.h"
+#include "protocol/content/system_attributes.h"
 #include "protocol/http/xml.h"
 #include "protocol/sqs/attributes.h"
-#include "protocol/sqs/door.h"
 #include "protocol/sqs/handle.h"
+#include "protocol/sqs/internal.h"
+#include "rpc/api_request.h"
 
 #include <string.h>
 

@@ -3,9 +3,9 @@
  * A body is copied once: from the request into the blob that the core keeps. It stays
  * in the form in which JSON clients send it; that of a form is brought into it here. */
 #include "base/text.h"
-#include "parcel/call.h"
 #include "protocol/sqs/attributes.h"
-#include "protocol/sqs/door.h"
+#include "protocol/sqs/internal.h"
+#include "rpc/api_request.h"
 
 #include <string.h>
 

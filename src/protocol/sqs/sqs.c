@@ -6,10 +6,10 @@
  * requests but what makes the next one cheaper (struct sqs_tools). */
 #include "base/mem.h"
 #include "protocol/http/exchange.h"
+#include "protocol/http/header.h"
 #include "protocol/http/xml.h"
-#include "protocol/sqs/door.h"
 #include "protocol/sqs/handle.h"
-#include "wire/head.h"
+#include "protocol/sqs/internal.h"
 
 #include <assert.h>
 #include <string.h>
@@ -67,7 +67,7 @@ static const struct {
                                       ACCESS_MANAGE, false},
 };
 
-/* --- What the actions share (door.h) --- */
+/* --- What the actions share (internal.h) --- */
 
 struct sqs_ask
 sqs_ask_call(struct call *call)

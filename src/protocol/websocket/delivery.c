@@ -4,7 +4,7 @@
  * so the room for its usual fields is made in one step, and then they are only copied. */
 #include "base/text.h"
 #include "protocol/content/content.h"
-#include "protocol/content/facts.h"
+#include "protocol/content/system_attributes.h"
 #include "protocol/websocket/put.h"
 #include "protocol/websocket/reply.h"
 

@@ -3,12 +3,13 @@ noinst_LIBRARIES += src/protocol/websocket/libwebsocket.a
 src_protocol_websocket_libwebsocket_a_SOURCES = \
 	src/protocol/websocket/deflate.c src/protocol/websocket/deflate.h \
 	src/protocol/websocket/delivery.c \
-	src/protocol/websocket/door.c src/protocol/websocket/door.h \
+	src/protocol/websocket/extensions.c src/protocol/websocket/extensions.h \
 	src/protocol/websocket/fields.c src/protocol/websocket/fields.h \
 	src/protocol/websocket/frame.c src/protocol/websocket/frame.h \
 	src/protocol/websocket/frame_write.c \
-	src/protocol/websocket/give.c \
-	src/protocol/websocket/inside.h \
+	src/protocol/websocket/handshake.c src/protocol/websocket/handshake.h \
+	src/protocol/websocket/host.c \
+	src/protocol/websocket/internal.h \
 	src/protocol/websocket/put.h \
 	src/protocol/websocket/reason.c src/protocol/websocket/reason.h \
 	src/protocol/websocket/reply.c src/protocol/websocket/reply.h \
@@ -19,4 +20,6 @@ src_protocol_websocket_libwebsocket_a_SOURCES = \
 	src/protocol/websocket/request_publish.c \
 	src/protocol/websocket/request_subscriber.c \
 	src/protocol/websocket/room.h \
-	src/protocol/websocket/upgrade.c
+	src/protocol/websocket/send.c \
+	src/protocol/websocket/upgrade.c \
+	src/protocol/websocket/websocket.c src/protocol/websocket/websocket.h

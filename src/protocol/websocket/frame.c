@@ -1,6 +1,6 @@
 /* WebSocket: reading a client's frames.
  *
- * Not the handshake (wire/http.c), not compression (deflate.c), not writing
+ * Not the handshake (protocol/websocket/handshake.c), not compression (deflate.c), not writing
  * (frame_write.c), and no clock: message-timeout-secs is the caller's.
  *
  *            FIN=0 text, binary              continuation FIN=1

@@ -2,7 +2,7 @@
 #ifndef HF_PROTOCOL_WEBSOCKET_REASON_H
 #define HF_PROTOCOL_WEBSOCKET_REASON_H
 
-#include "parcel/parcel.h"
+#include "rpc/rpc.h"
 
 /* Appends the text of request's failure with its parameters; it is not escaped, but may
  * have quotes in it. */

@@ -3,7 +3,7 @@
 #ifndef HF_PROTOCOL_WEBSOCKET_REPLY_H
 #define HF_PROTOCOL_WEBSOCKET_REPLY_H
 
-#include "parcel/parcel.h"
+#include "rpc/rpc.h"
 
 /* Names in usage rows. */
 struct reply_names {

@@ -6,7 +6,7 @@
 #define HF_PROTOCOL_WEBSOCKET_REQUEST_H
 
 #include "base/json.h"
-#include "parcel/parcel.h"
+#include "rpc/rpc.h"
 
 /* Who speaks: known after the login. */
 struct speaker {

@@ -1,7 +1,7 @@
 /* WebSocket: the HTTP request that begins it. Its path or its host names the queue. */
-#include "protocol/websocket/inside.h"
+#include "protocol/websocket/internal.h"
 
-#include "wire/http.h"
+#include "protocol/websocket/handshake.h"
 
 #include <string.h>
 #include <strings.h>

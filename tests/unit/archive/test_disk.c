@@ -1,11 +1,11 @@
 /* The real files, and the keeper's thread. */
-#include "archive/disk/folder.h"
+#include "archive/disk/dir.h"
 #include "archive/disk/thread.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "tests/unit/archive/keepers.h"
+#include "tests/unit/archive/stores.h"
 #include "tests/unit/archive/suites.h"
-#include "tests/unit/folder.h"
+#include "tests/unit/temp_dir.h"
 
 #include <fcntl.h>
 #include <stdio.h>

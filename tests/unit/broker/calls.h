@@ -2,7 +2,7 @@
 #ifndef HF_TESTS_BROKER_CALLS_H
 #define HF_TESTS_BROKER_CALLS_H
 
-#include "parcel/call.h"
+#include "rpc/api_request.h"
 #include "tests/unit/broker/world.h"
 
 /* Starts a leader that has the queue "demo". */

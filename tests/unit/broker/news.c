@@ -2,7 +2,7 @@
 #include "tests/unit/broker/news.h"
 
 #include "broker/archive.h"
-#include "queue/image.h"
+#include "queue/snapshot_write.h"
 
 #include <check.h>
 #include <stdio.h>

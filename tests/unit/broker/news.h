@@ -2,7 +2,7 @@
 #ifndef HF_TESTS_BROKER_NEWS_H
 #define HF_TESTS_BROKER_NEWS_H
 
-#include "broker/runner.h"
+#include "broker/task.h"
 #include "broker/topics.h"
 #include "tests/unit/broker/calls.h"
 

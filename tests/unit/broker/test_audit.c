@@ -5,10 +5,10 @@
 #include "broker/archive.h"
 #include "broker/events.h"
 #include "broker/operate.h"
-#include "broker/runner.h"
+#include "broker/task.h"
 #include "broker/topics.h"
 #include "queue/events.h"
-#include "queue/image.h"
+#include "queue/snapshot_write.h"
 #include "tests/unit/broker/calls.h"
 #include "tests/unit/broker/suites.h"
 

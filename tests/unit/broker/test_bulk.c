@@ -4,10 +4,10 @@
 #include "tests/unit/broker/world.h"
 
 #include "base/crc32c.h"
-#include "broker/inside.h"
+#include "broker/internal.h"
 #include "broker/operate.h"
-#include "queue/sweep.h"
-#include "queue/trail.h"
+#include "queue/bulk.h"
+#include "queue/message_history.h"
 
 #include <string.h>
 

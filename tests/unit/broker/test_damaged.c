@@ -4,7 +4,7 @@
 #include "tests/unit/broker/world.h"
 
 #include "base/crc32c.h"
-#include "broker/inside.h"
+#include "broker/internal.h"
 
 #include <string.h>
 

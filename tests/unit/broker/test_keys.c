@@ -3,8 +3,8 @@
 #include "tests/unit/broker/calls.h"
 #include "tests/unit/broker/suites.h"
 
-#include "broker/inside.h"
-#include "parcel/call.h"
+#include "broker/internal.h"
+#include "rpc/api_request.h"
 
 #include <string.h>
 

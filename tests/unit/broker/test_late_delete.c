@@ -3,8 +3,8 @@
 #include "tests/unit/broker/calls.h"
 #include "tests/unit/broker/suites.h"
 
-#include "broker/inside.h"
-#include "broker/runner.h"
+#include "broker/internal.h"
+#include "broker/task.h"
 
 #include <string.h>
 

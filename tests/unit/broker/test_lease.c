@@ -4,9 +4,9 @@
 #include "tests/unit/broker/suites.h"
 
 #include "base/mem.h"
-#include "broker/inside.h"
-#include "parcel/call.h"
+#include "broker/internal.h"
 #include "queue/waiting.h"
+#include "rpc/api_request.h"
 
 #include <string.h>
 

@@ -3,8 +3,8 @@
 #include "tests/unit/broker/calls.h"
 #include "tests/unit/broker/suites.h"
 
-#include "broker/inside.h"
-#include "queue/trail.h"
+#include "broker/internal.h"
+#include "queue/message_history.h"
 
 #include <string.h>
 

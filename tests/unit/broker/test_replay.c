@@ -1,5 +1,5 @@
 /* Tests of the replays, redrives and dead letters of subscriptions. */
-#include "broker/inside.h"
+#include "broker/internal.h"
 #include "tests/unit/broker/news.h"
 #include "tests/unit/broker/suites.h"
 

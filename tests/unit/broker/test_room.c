@@ -2,7 +2,7 @@
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/world.h"
 
-#include "broker/inside.h"
+#include "broker/internal.h"
 
 #include <string.h>
 

@@ -3,9 +3,9 @@
 #include "tests/unit/broker/suites.h"
 
 #include "base/mem.h"
-#include "broker/inside.h"
+#include "broker/internal.h"
 #include "broker/stats.h"
-#include "queue/history.h"
+#include "queue/stats_history.h"
 
 #define PERIOD_MS 300000
 

@@ -1,7 +1,7 @@
 /* Tests that the broker rejects an admin operation whose record would not decode. */
 #include "broker/access.h"
 #include "broker/operate.h"
-#include "broker/runner.h"
+#include "broker/task.h"
 #include "broker/topics.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/world.h"

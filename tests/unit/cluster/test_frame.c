@@ -2,7 +2,7 @@
 #include "test_cluster.h"
 
 #include "cluster/frame.h"
-#include "cluster/intake.h"
+#include "cluster/frame_reader.h"
 
 #include <stdlib.h>
 #include <string.h>

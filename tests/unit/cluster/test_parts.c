@@ -3,8 +3,8 @@
 
 #include "base/mem.h"
 #include "cluster/address.h"
+#include "cluster/keepalive.h"
 #include "cluster/outq.h"
-#include "cluster/pulse.h"
 
 #include <fcntl.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* What files of logins may look like. */
-#include "ctl/queue/login_file.h"
+#include "ctl/transport/login_file.h"
 
 #include "suites.h"
 #include "tests/unit/quiet.h"

@@ -3,7 +3,7 @@
 #ifndef HF_TESTS_UNIT_GATEWAY_RIG_H
 #define HF_TESTS_UNIT_GATEWAY_RIG_H
 
-#include "parcel/call.h"
+#include "rpc/api_request.h"
 #include "tests/unit/replica/three.h"
 
 /* Nodes. The first one leads at the start; most clients are the second one's. */

@@ -1,7 +1,7 @@
 /* Items that come from the leader. As in test_up.c, samples are compared as bytes, once their
  * pointers are checked and made the same. */
 #include "base/mem.h"
-#include "parcel/call.h"
+#include "rpc/api_request.h"
 #include "suites.h"
 #include "travel.h"
 

@@ -1,8 +1,8 @@
 /* Items that go to the leader. The samples have every field that a door sets, each with another
  * value, and are compared as bytes: so they are static, which makes their padding zero. */
 #include "base/mem.h"
-#include "parcel/attach.h"
-#include "parcel/call.h"
+#include "rpc/api_request.h"
+#include "rpc/reattach.h"
 #include "suites.h"
 #include "travel.h"
 

@@ -3,7 +3,7 @@
 #ifndef HF_TESTS_UNIT_GATEWAY_TRAVEL_H
 #define HF_TESTS_UNIT_GATEWAY_TRAVEL_H
 
-#include "parcel/item.h"
+#include "rpc/encoding.h"
 
 /* Appends the parcel to out, which is empty, and gives the item that lies there. */
 static inline struct item

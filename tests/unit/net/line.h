@@ -11,7 +11,7 @@
 #ifndef TEST_NET_LINE_H
 #define TEST_NET_LINE_H
 
-#include "wire/protocol.h"
+#include "protocol/protocol.h"
 
 #define LINE_TLS         "STARTTLS"
 #define LINE_BLOCK_BYTES 100000

@@ -4,7 +4,7 @@
 #define TEST_NET_RIG_H
 
 #include "net/net.h"
-#include "protocol/websocket/door.h"
+#include "protocol/websocket/websocket.h"
 
 #include <check.h>
 #include <pthread.h>

@@ -1,6 +1,6 @@
 /* Tests of the parts that need no socket. */
 #include "net/admission.h"
-#include "net/directory.h"
+#include "net/queue_cache.h"
 #include "net/socket.h"
 #include "suites.h"
 

@@ -5,7 +5,7 @@
 #include "suites.h"
 
 #include "base/mem.h"
-#include "net/strangers.h"
+#include "net/preauth.h"
 #include "protocol/websocket/frame.h"
 
 #include <poll.h>

@@ -1,4 +1,4 @@
-/* tests/unit/test-node: the unit tests of src/node. */
+/* Runs the unit tests of src/node. */
 #include "suites.h"
 
 #include <stdlib.h>
@@ -6,11 +6,9 @@
 int
 main(void)
 {
-    SRunner *runner = srunner_create(memory_suite());
-    srunner_add_suite(runner, metrics_suite());
-    srunner_add_suite(runner, pages_suite());
+    SRunner *runner = srunner_create(pages_suite());
     srunner_add_suite(runner, notify_suite());
-    srunner_run_all(runner, CK_NORMAL);
+    srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);
     srunner_free(runner);
     return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;

@@ -1,12 +1,10 @@
-/* The suites of tests/unit/test-node. */
+/* The test suites of src/node. */
 #ifndef HF_TESTS_UNIT_NODE_SUITES_H
 #define HF_TESTS_UNIT_NODE_SUITES_H
 
 #include <check.h>
 
-Suite *memory_suite(void);
-Suite *metrics_suite(void);
-Suite *notify_suite(void);
 Suite *pages_suite(void);
+Suite *notify_suite(void);
 
 #endif

@@ -1,5 +1,5 @@
 /* What a service manager hears, on a socket of the test's own. */
-#include "node/notify.h"
+#include "node/sd_notify.h"
 
 #include "base/log.h"
 #include "node/parts.h"

@@ -3,8 +3,8 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "queue/bulk.h"
 #include "queue/format_version.h"
-#include "queue/sweep.h"
 
 #include <check.h>
 #include <stdio.h>

@@ -6,8 +6,8 @@
 #ifndef HF_TESTS_QUEUE_RIG_H
 #define HF_TESTS_QUEUE_RIG_H
 
-#include "queue/journal.h"
 #include "queue/state.h"
+#include "queue/undo.h"
 
 #define RIG_IN_FLIGHT_MAX 8
 

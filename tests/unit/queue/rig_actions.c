@@ -1,10 +1,10 @@
 /* Rig: random actions of a leader, in proportions that keep queues small and sessions
  * busy, so that every verb meets every place. */
 #include "queue/access.h"
+#include "queue/bulk.h"
 #include "queue/format_version.h"
 #include "queue/leased.h"
-#include "queue/sweep.h"
-#include "queue/trail.h"
+#include "queue/message_history.h"
 #include "rig.h"
 
 #include <check.h>

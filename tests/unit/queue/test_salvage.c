@@ -2,7 +2,7 @@
 #include "queue/salvage.h"
 
 #include "base/crc32c.h"
-#include "queue/image.h"
+#include "queue/snapshot_write.h"
 #include "rig.h"
 #include "suites.h"
 

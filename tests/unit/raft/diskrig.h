@@ -3,7 +3,7 @@
 #define HF_TESTS_DISKRIG_H
 
 #include "raft/disk/disk.h"
-#include "tests/unit/folder.h" /* folder_remove(): of its directory */
+#include "tests/unit/temp_dir.h" /* folder_remove(): of its directory */
 
 struct diskrig {
     char dir[64];

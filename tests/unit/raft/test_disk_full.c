@@ -4,9 +4,9 @@
 #include "tests/unit/raft/suites.h"
 
 #include "base/mem.h"
-#include "raft/disk/inside.h"
+#include "raft/disk/internal.h"
+#include "raft/internal.h"
 #include "raft/rlog_disk.h"
-#include "raft/rlog_int.h"
 
 #include <check.h>
 #include <errno.h>

@@ -5,8 +5,8 @@
 #include "base/crc32c.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "raft/internal.h"
 #include "raft/offline/init.h"
-#include "raft/rlog_int.h"
 #include "raft/wire.h"
 #include "tests/unit/raft/rig.h"
 

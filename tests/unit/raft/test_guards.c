@@ -3,8 +3,8 @@
 #include "tests/unit/raft/scenario.h"
 #include "tests/unit/raft/suites.h"
 
+#include "raft/internal.h"
 #include "raft/rlog.h"
-#include "raft/rlog_int.h"
 
 #include <check.h>
 #include <stdlib.h>

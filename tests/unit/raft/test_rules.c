@@ -3,7 +3,7 @@
 #include "tests/unit/raft/scenario.h"
 #include "tests/unit/raft/suites.h"
 
-#include "raft/rlog_int.h"
+#include "raft/internal.h"
 
 #include <check.h>
 #include <stdlib.h>

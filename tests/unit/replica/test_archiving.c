@@ -1,9 +1,9 @@
 /* Replicas with the keepers of their archives, which work whenever they are asked what has
  * come back. */
 #include "archive/frame.h"
-#include "archive/keeper.h"
+#include "archive/store.h"
 #include "broker/fanout.h"
-#include "broker/inside.h"
+#include "broker/internal.h"
 #include "broker/topics.h"
 #include "replica/archiving.h"
 #include "suites.h"

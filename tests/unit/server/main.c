@@ -1,4 +1,4 @@
-/* Unit tests of src/server. */
+/* Runs the unit tests of src/server. */
 #include "suites.h"
 
 #include <stdlib.h>
@@ -6,9 +6,8 @@
 int
 main(void)
 {
-    SRunner *runner = srunner_create(config_suite());
-    srunner_add_suite(runner, rejoin_suite());
-    srunner_run_all(runner, CK_NORMAL);
+    SRunner *runner = srunner_create(rejoin_suite());
+    srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);
     srunner_free(runner);
     return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;

@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "raft/members.h"
 #include "raft/offline/init.h"
-#include "tests/unit/folder.h"
+#include "tests/unit/temp_dir.h"
 
 #include <fcntl.h>
 #include <stdio.h>

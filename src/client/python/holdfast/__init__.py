@@ -11,7 +11,7 @@ from typing import Self, Unpack
 from urllib.parse import urlsplit
 
 from ._consumer import Consumer, Handler, Message, Reject
-from ._link import Code, Event, Frame, HoldfastError, Link, Options, check
+from ._connection import Code, Event, Frame, HoldfastError, Link, Options, check
 from ._publisher import Publisher, PublishOptions
 
 __all__ = ["Code", "Event", "HoldfastError", "Message", "PublishOptions", "Queue", "Reject", "connect"]

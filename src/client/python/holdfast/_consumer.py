@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import partial
 
-from ._link import Code, Connection, Event, Frame, HoldfastError, Link, Options, to_json
+from ._connection import Code, Connection, Event, Frame, HoldfastError, Link, Options, to_json
 
 CANNOT_RESUME = 109
 NOT_HELD = 301
@@ -73,7 +73,7 @@ class Consumer:
         self._running: dict[str, asyncio.Task[None]] = {}
         self._is_stopping = False
         self._is_catching_up = False  # answers wait until the replay has shown which of them have counted
-        self._link = Link(options, self)
+        self._connection = Link(options, self)
         self.done = asyncio.create_task(self._run())
 
     async def stop(self, timeout: float) -> HoldfastError | None:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Literal, TypedDict
 
-from ._link import Code, Connection, Frame, HoldfastError, Link, Options, check, to_json
+from ._connection import Code, Connection, Frame, HoldfastError, Link, Options, check, to_json
 
 # The range of a queue's max-ws-msg-len.
 ALWAYS_FITS = 1024
@@ -78,7 +78,7 @@ class Publisher:
         entry.result.add_done_callback(lambda _: self._forget(entry))
         self._pending[entry] = self._unsent[entry] = None
         if not self._link:
-            self._link = Link(self._options, self)
+            self._connection = Link(self._options, self)
             self._task = asyncio.create_task(self._run(self._link))
         self._send()
         return entry.result
@@ -111,7 +111,7 @@ class Publisher:
 
     async def _run(self, link: Link) -> None:
         error = await link.run()
-        self._link = None  # the next publish tries anew
+        self._connection = None  # the next publish tries anew
         self._fail(error or HoldfastError(Code.CLOSED, "closed before the message was confirmed"))
 
     def _send(self) -> None:

@@ -1,0 +1,122 @@
+/* Reading a snapshot that may be removed meanwhile: it stays open. */
+#include "raft/disk/snapshot_read.h"
+
+#include "base/crc32c.h"
+#include "base/mem.h"
+#include "raft/disk/internal.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+struct disk_picture {
+    int fd;
+    struct rlog_snapshot_meta meta;
+    uint64_t chunk; /* number of the next */
+    uint64_t left;
+    uint32_t crc;
+    uint8_t *buffer; /* IMAGE_CHUNK_HEAD + IMAGE_CHUNK_BYTES */
+};
+
+/* The file of that index in an open folder; -1 with errno. */
+static int
+open_index(int snap_fd, uint64_t index)
+{
+    DIR *listing = NULL;
+    int copy = openat(snap_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    const struct dirent *entry;
+    uint64_t found;
+    uint64_t term;
+    int fd = -1;
+    if (copy < 0 || (listing = fdopendir(copy)) == NULL) {
+        if (copy >= 0)
+            close(copy);
+        return -1;
+    }
+    errno = ENOENT;
+    while (fd < 0 && (entry = readdir(listing)) != NULL)
+        if (disk_image_parse(entry->d_name, &found, &term) && found == index)
+            fd = openat(snap_fd, entry->d_name, O_RDONLY | O_CLOEXEC);
+    int error = fd < 0 && errno == 0 ? ENOENT : errno;
+    closedir(listing);
+    errno = error;
+    return fd;
+}
+
+static int
+open_file(const char *dir, uint64_t index)
+{
+    int dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir_fd < 0)
+        return -1;
+    int snap_fd = openat(dir_fd, "snapshots", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = snap_fd < 0 ? -1 : open_index(snap_fd, index);
+    int error = errno;
+    if (snap_fd >= 0)
+        close(snap_fd);
+    close(dir_fd);
+    errno = error;
+    return fd;
+}
+
+enum status
+disk_picture_open(const char *dir, uint64_t index, struct disk_picture **ret_picture)
+{
+    uint8_t head[IMAGE_HEAD_BYTES];
+    uint64_t cluster;
+    int fd = open_file(dir, index);
+    if (fd < 0)
+        return errno == ENOENT ? ST_NOTFOUND : ST_IO;
+    struct disk_picture *p = mem_calloc(1, sizeof *p);
+    p->fd = fd;
+    int rv = disk_read_at(fd, head, sizeof head, 0);
+    enum status st = rv < 0 ? ST_IO : ST_CORRUPT;
+    if (rv == 0)
+        st = image_head_get(head, &p->meta, &cluster);
+    if (st != ST_OK) {
+        disk_picture_close(p);
+        return st;
+    }
+    p->left = p->meta.size_bytes;
+    p->buffer = mem_alloc(IMAGE_CHUNK_HEAD + IMAGE_CHUNK_BYTES);
+    *ret_picture = p;
+    return ST_OK;
+}
+
+void
+disk_picture_close(struct disk_picture *p)
+{
+    if (p == NULL)
+        return;
+    close(p->fd);
+    mem_free(p->buffer);
+    mem_free(p);
+}
+
+const struct rlog_snapshot_meta *
+disk_picture_meta(const struct disk_picture *p)
+{
+    return &p->meta;
+}
+
+enum status
+disk_picture_next(struct disk_picture *p, struct slice *ret_piece)
+{
+    uint32_t size = p->left < IMAGE_CHUNK_BYTES ? (uint32_t)p->left : IMAGE_CHUNK_BYTES;
+    *ret_piece = slice_of(NULL, 0);
+    if (size == 0)
+        return p->crc == p->meta.crc ? ST_OK : ST_CORRUPT;
+    int rv = disk_read_at(p->fd, p->buffer, IMAGE_CHUNK_HEAD + size,
+                          image_chunk_offset(p->chunk));
+    if (rv != 0)
+        return rv < 0 ? ST_IO : ST_CORRUPT;
+    const uint8_t *data = p->buffer + IMAGE_CHUNK_HEAD;
+    if (!image_chunk_check(p->buffer, p->chunk, data, size))
+        return ST_CORRUPT;
+    p->crc = crc32c(p->crc, data, size);
+    p->left -= size;
+    p->chunk++;
+    *ret_piece = slice_of(data, size);
+    return ST_OK;
+}

@@ -1,0 +1,264 @@
+/* Command: one question to a node, from its words to its answer. */
+#include "admin/command.h"
+
+#include "admin/stream.h"
+#include "base/json.h"
+#include "base/mem.h"
+#include "base/text.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct command *
+command_new(struct node *n,
+            void (*done_cb)(void *ctx, struct command *command),
+            void *done_ctx)
+{
+    struct command *command = mem_calloc(1, sizeof *command);
+    command->node = n;
+    command->done_cb = done_cb;
+    command->done_ctx = done_ctx;
+    command->json.is_secret = command->text.is_secret = true;
+    command->deadline_ms = node_now_ms() + CONTROL_DEADLINE_MS;
+    return command;
+}
+
+void
+command_set_login(struct command *command, const struct access_login *login)
+{
+    command->login = mem_calloc(1, sizeof *command->login);
+    command->login->given = *login;
+    command->caller = &command->login->key;
+    actor_set(&command->actor, ACTOR_KEY, VIA_CONTROL, slice_from_text(login->id));
+}
+
+static void
+command_free(struct command *command)
+{
+    for (size_t i = 0; i < command->argc; i++)
+        mem_free(command->argv[i]);
+    bytes_fini(&command->json);
+    bytes_fini(&command->text);
+    control_stream_free(command->stream);
+    mem_free(command->job);
+    mem_free_secret(command->login);
+    mem_free(command);
+}
+
+void
+command_done(struct command *command)
+{
+    if (list_is_linked(&command->link))
+        list_remove(&command->link);
+    command->done_cb(command->done_ctx, command);
+    command_free(command);
+}
+
+static void
+set_failure(struct command *command, enum control_exit exit, const char *text)
+{
+    struct json_writer w;
+    command->exit = exit;
+    bytes_clear(&command->json);
+    bytes_clear(&command->text);
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "error", text);
+    json_put_u64(&w, "exit", exit);
+    if (command->code != 0)
+        json_put_u64(&w, "code", command->code);
+    json_object_end(&w);
+    bytes_put_text(&command->text, text);
+}
+
+static void
+fail(struct command *command, enum control_exit exit, const char *format, va_list args)
+    PRINTF_LIKE(3, 0);
+
+static void
+fail(struct command *command, enum control_exit exit, const char *format, va_list args)
+{
+    char text[512];
+    (void)vsnprintf(text, sizeof text, format, args);
+    for (size_t size = strlen(text); !utf8_is_valid(slice_of(text, size));)
+        text[--size] = '\0'; /* it was cut inside a character */
+    set_failure(command, exit, text);
+    command_done(command);
+}
+
+void
+command_fail(struct command *command, enum control_exit exit, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    fail(command, exit, format, args);
+    va_end(args);
+}
+
+static enum control_exit
+exit_of_failure(unsigned code)
+{
+    if (code == FAILURE_DENIED || code == FAILURE_LOGIN)
+        return EXIT_DENIED;
+    if (code == FAILURE_NAME_TAKEN)
+        return EXIT_EXISTS;
+    if (code == FAILURE_NAME || code == FAILURE_TOPIC_FILTER)
+        return EXIT_USAGE;
+    return failure_kind(code) == FAILURE_KIND_ABSENT ? EXIT_NOT_FOUND : EXIT_REFUSED;
+}
+
+void
+command_refuse(struct command *command, unsigned code, const char *format, ...)
+{
+    va_list args;
+    command->code = (uint16_t)code;
+    va_start(args, format);
+    fail(command, exit_of_failure(code), format, args);
+    va_end(args);
+}
+
+void
+command_find_failure(struct command *command)
+{
+    struct json_object o;
+    int64_t code = 0;
+    if (command->exit == EXIT_DONE && strcmp(command->argv[1], "ask") != 0)
+        return;
+    json_object_init(&o);
+    (void)json_parse(&o, command_json(command));
+    const struct json_member *m = json_find(&o, "code");
+    if (m != NULL && json_plain_integer(m->value, &code) == ST_OK)
+        command->code = (uint16_t)code;
+    m = json_find(&o, "reason");
+    if (command->exit == EXIT_DONE && code != 0 && m != NULL &&
+        failure_kind(command->code) != FAILURE_KIND_DONE) {
+        struct bytes text = {0};
+        json_unescape_loosely(m->value, &text);
+        bytes_put_u8(&text, 0);
+        set_failure(command,
+                    failure_kind(command->code) == FAILURE_KIND_REQUEST
+                        ? EXIT_USAGE
+                        : exit_of_failure(command->code),
+                    (const char *)text.data);
+        bytes_fini(&text);
+    }
+    json_object_fini(&o);
+}
+
+/* Reads the strings of a JSON array, already known to be well formed. */
+static enum status
+read_argv(struct command *command, struct slice array)
+{
+    const uint8_t *at = array.data;
+    const uint8_t *end = at + array.size;
+    while (at < end) { /* bound: the text */
+        if (*at++ != '"')
+            continue;
+        const uint8_t *begin = at;
+        while (at < end && *at != '"')
+            at += *at == '\\' ? 2 : 1;
+        struct bytes text = {0};
+        if (at >= end || command->argc == CONTROL_ARGS_MAX ||
+            json_unescape(slice_of(begin, (size_t)(at - begin)), &text) != ST_OK) {
+            bytes_fini(&text);
+            return ST_INVALID;
+        }
+        at++;
+        bytes_put_u8(&text, 0);
+        command->argv[command->argc++] = (char *)text.data; /* takes it */
+    }
+    return command->argc > 0 ? ST_OK : ST_INVALID;
+}
+
+/* Between nodes. One that knows nothing of "key" must not run a key's command as the
+ * operator's. */
+static const char *
+argv_name(const struct command *command)
+{
+    return command->login != NULL ? "key_argv" : "argv";
+}
+
+/* Who gave a command that comes from another node. */
+static void
+read_actor(struct command *command, const struct json_object *o)
+{
+    const struct json_member *user = json_find(o, "user");
+    const struct json_member *key = json_find(o, "key");
+    struct access_login login;
+    if (key != NULL && access_login_read(key->value, &login))
+        command_set_login(command, &login);
+    else if (user != NULL && user->type == JSON_STRING)
+        actor_set(&command->actor, ACTOR_USER, VIA_CONTROL, user->value);
+    explicit_bzero(&login, sizeof login);
+}
+
+enum status
+command_read(struct command *command, struct slice line)
+{
+    struct json_object *o = mem_calloc(1, sizeof *o);
+    enum status st = ST_INVALID;
+    json_object_init(o);
+    if (utf8_is_valid(line) && json_parse(o, line) == JSON_IS_OBJECT) {
+        bool is_passed_on = command->actor.kind == ACTOR_CLUSTER;
+        if (is_passed_on)
+            read_actor(command, o);
+        const struct json_member *m =
+            json_find(o, is_passed_on ? argv_name(command) : "argv");
+        if (m != NULL && m->type == JSON_ARRAY)
+            st = read_argv(command, m->value);
+    }
+    json_object_fini(o);
+    mem_free(o);
+    return st;
+}
+
+void
+command_write(const struct command *command, struct bytes *out)
+{
+    struct json_writer w;
+    json_write_begin(&w, out);
+    json_object_begin(&w, NULL);
+    json_array_begin(&w, argv_name(command));
+    for (size_t i = 0; i < command->argc; i++)
+        json_put_string(&w, NULL, command->argv[i]);
+    json_array_end(&w);
+    if (command->login != NULL) /* nothing in it needs an escape */
+        bytes_printf(out, ",\"key\":\"%s:%s\"", command->login->given.id,
+                     command->login->given.secret);
+    if (command->actor.kind == ACTOR_USER)
+        json_put_text(&w, "user",
+                      slice_of(command->actor.name, command->actor.name_size));
+    json_object_end(&w);
+}
+
+void
+command_write_progress(struct slice json, struct bytes *out)
+{
+    bytes_put_text(out, "{\"progress\":");
+    bytes_put_slice(out, json);
+    bytes_put_text(out, "}\n");
+}
+
+struct slice
+command_json(const struct command *command)
+{
+    return command->json.size == 0 ? slice_from_text("{}")
+                                   : slice_of(command->json.data, command->json.size);
+}
+
+void
+command_write_answer(const struct command *command, struct bytes *out)
+{
+    struct json_writer w;
+    json_write_begin(&w, out);
+    json_object_begin(&w, NULL);
+    json_put_u64(&w, "exit", command->exit);
+    json_put_raw(&w, "json", command_json(command));
+    json_put_text(&w, "text", slice_of(command->text.data, command->text.size));
+    if (command->stream != NULL)
+        json_put_u64(&w, "stream", control_stream_bytes(command->stream));
+    json_object_end(&w);
+    bytes_put_u8(out, '\n');
+}

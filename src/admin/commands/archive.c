@@ -1,0 +1,570 @@
+/* Commands: the noun archive, as far as it reads no file: status, and drop. */
+#include "broker/archive.h"
+#include "admin/args.h"
+#include "admin/commands/archive_scan.h"
+#include "admin/commands/table.h"
+#include "base/mem.h"
+#include "base/text.h"
+#include "queue/envelope.h"
+#include "queue/topic.h"
+#include "replica/archiving.h"
+
+#include <inttypes.h>
+#include <openssl/evp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+static void
+put_topic(struct bytes *text, struct json_writer *w, const struct queue *q)
+{
+    const struct topic *t = q->topic;
+    char since[COMMAND_TIME_BYTES];
+    uint64_t messages = 0;
+    for (uint32_t i = t->first; i < t->count; i++)
+        messages += t->segments[i].count;
+    command_time(t->since_ms, since);
+    json_object_begin(w, NULL);
+    json_put_string(w, "topic", q->name);
+    json_put_u64(w, "number", q->number);
+    json_put_u64(w, "messages", messages);
+    json_put_u64(w, "bytes", topic_archive_bytes(t));
+    json_put_u64(w, "segments", t->count - t->first);
+    json_put_u64(w, "since_ms", t->since_ms);
+    json_object_end(w);
+    bytes_printf(text,
+                 "topic %s (number %u): %" PRIu64 " messages since %s, %" PRIu64
+                 " bytes in %u segments\n",
+                 q->name, q->number, messages, since, topic_archive_bytes(t),
+                 t->count - t->first);
+}
+
+static void
+put_node(struct bytes *text,
+         struct json_writer *w,
+         uint64_t id,
+         const struct archive_report *report)
+{
+    json_object_begin(w, NULL);
+    json_put_u64(w, "node", id);
+    json_put_bool(w, "heard", report != NULL);
+    bytes_printf(text, "node %" PRIu64 ": ", id);
+    if (report == NULL) {
+        bytes_put_text(text, "not heard from\n");
+    } else {
+        json_put_u64(w, "file_bytes", report->file_bytes);
+        json_put_u64(w, "room_bytes", report->room_bytes);
+        json_put_u64(w, "suspect", report->suspect);
+        json_put_u64(w, "missing", report->missing);
+        json_put_u64(w, "lost", report->lost);
+        bytes_printf(text,
+                     "%" PRIu64 " bytes, room for %" PRIu64
+                     "; segments suspect: %" PRIu64 ", missing: %" PRIu64
+                     ", lost: %" PRIu64 "\n",
+                     report->file_bytes, report->room_bytes, report->suspect,
+                     report->missing, report->lost);
+    }
+    json_object_end(w);
+}
+
+static void
+put_lost(struct command *command, struct json_writer *w, struct segment_name name)
+{
+    const struct queue *q =
+        state_queue(replica_state(command->node->replica), name.topic);
+    const struct archive_segment *s =
+        q == NULL ? NULL : topic_segment_at(q->topic, name.position);
+    char file[SEGMENT_FILE_BYTES];
+    char first[COMMAND_TIME_BYTES];
+    char last[COMMAND_TIME_BYTES];
+    if (s == NULL)
+        return; /* it has just been dropped */
+    segment_name_format(name, file);
+    command_time(s->first_ms, first);
+    command_time(s->last_ms, last);
+    json_object_begin(w, NULL);
+    json_put_string(w, "topic", q->name);
+    json_put_string(w, "file", file);
+    json_put_u64(w, "messages", s->count);
+    json_put_u64(w, "first_ms", s->first_ms);
+    json_put_u64(w, "last_ms", s->last_ms);
+    json_object_end(w);
+    bytes_printf(&command->text, "lost: %s, %u messages of topic %s from %s to %s\n",
+                 file, s->count, q->name, first, last);
+}
+
+static void
+status_cb(void *ctx, struct command *command, const struct archive_listing *listing)
+{
+    struct replica *r = command->node->replica;
+    const struct archive_status *status = archiving_status(r);
+    struct bytes *text = &command->text;
+    struct rlog_members members = {.count = 0};
+    struct json_writer w;
+    (void)ctx;
+    (void)listing;
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_array_begin(&w, "topics");
+    for (const struct queue *q =
+             state_queue_from(replica_state(r), slice_from_text(""), false);
+         q != NULL; q = state_queue_next(q))
+        if (q->topic != NULL)
+            put_topic(text, &w, q);
+    json_array_end(&w);
+    if (text->size == 0)
+        bytes_put_text(text, "there are no topics\n");
+    else
+        rlog_get_members(replica_rlog(r), &members);
+    json_array_begin(&w, "nodes");
+    for (uint32_t i = 0; i < members.count; i++)
+        put_node(text, &w, members.members[i].id,
+                 archiving_report(r, members.members[i].id));
+    json_array_end(&w);
+    json_array_begin(&w, "lost");
+    for (size_t i = 0; i < status->report.lost && i < ARCHIVE_LOST_NAMES; i++)
+        put_lost(command, &w, status->lost[i]);
+    json_array_end(&w);
+    json_put_bool(&w, "failing", status->is_failing);
+    json_object_end(&w);
+    if (status->is_failing)
+        bytes_put_text(
+            text,
+            "This node could not write to its archives: see archive.failed in its log. "
+            "Remove the cause, and restart it if this line stays.\n");
+    if (status->report.lost > 0)
+        bytes_printf(
+            text,
+            "Put a good copy of each lost file into %s/archive, or give it up with all "
+            "of its topic that is older: holdfastctl archive drop FILE\n",
+            command->node->config->data_dir);
+    text->size--; /* the last line has no end */
+    command_done(command);
+}
+
+static void
+run_status(struct command *command)
+{
+    archive_task_begin(command, &(struct archive_scope){.topic = 0},
+                       &(struct archive_task_callbacks){.answer_cb = status_cb});
+}
+
+static void
+drop(struct command *command,
+     const struct queue *q,
+     const struct archive_segment *last,
+     bool is_dry)
+{
+    const struct topic *t = q->topic;
+    char until[COMMAND_TIME_BYTES];
+    struct json_writer w;
+    uint32_t count = 0;
+    uint64_t messages = 0;
+    for (const struct archive_segment *s = &t->segments[t->first]; s <= last;
+         s++, count++)
+        messages += s->count;
+    command_time(last->last_ms, until);
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "topic", q->name);
+    json_put_u64(&w, "segments", count);
+    json_put_u64(&w, "messages", messages);
+    json_put_u64(&w, "last_ms", last->last_ms);
+    json_put_bool(&w, "dry_run", is_dry);
+    json_object_end(&w);
+    bytes_printf(&command->text,
+                 "%s %u segments of topic %s: %" PRIu64 " messages, accepted until %s",
+                 is_dry ? "would drop" : "dropped", count, q->name, messages, until);
+    if (!is_dry)
+        broker_drop_segments(replica_broker(command->node->replica), q->number, count);
+    command_answer(command);
+}
+
+static void
+run_drop(struct command *command)
+{
+    struct command_args args;
+    struct segment_name name;
+    if (!command_read_args(command, COMMAND_DRY, &args))
+        return;
+    if (args.word == NULL || !segment_name_parse(args.word, &name)) {
+        command_fail(
+            command, EXIT_USAGE,
+            "the name of a segment's file is wanted, as 'archive status' shows it");
+        return;
+    }
+    const struct queue *q =
+        state_queue(replica_state(command->node->replica), name.topic);
+    const struct archive_segment *s = q == NULL || q->topic == NULL
+                                          ? NULL
+                                          : topic_segment_at(q->topic, name.position);
+    if (s == NULL || s->start.position != name.position)
+        command_fail(command, EXIT_NOT_FOUND, "no topic has a segment %s", args.word);
+    else
+        drop(command, q, s, args.is_dry);
+}
+
+const struct command_info COMMANDS_ARCHIVE[] = {
+    {"archive", "status", COMMAND_HERE, 0, 0, run_status, "archive status"},
+    {"archive", "drop", COMMAND_AT_LEADER, 1, 2, run_drop,
+     "archive drop FILE [--dry-run]"},
+    {.noun = NULL},
+};
+
+/* Commands: the noun archive, as far as it reads this node's files: verify, and find. */
+
+#define SHA256_BYTES    32
+#define FAULTS_NAMED    4
+#define FIND_COUNT      100
+#define FIND_COUNT_MOST 5000
+
+/* An answer that grows, apart from the command, which a node that stops frees at once. */
+struct draft {
+    struct bytes json;
+    struct bytes text;
+    struct json_writer w; /* inside an array */
+    struct bytes faults;  /* the first ones, in words */
+    uint64_t fault_count;
+};
+
+static void
+draft_begin(struct draft *d, const struct command *command, const char *array)
+{
+    json_write_begin(&d->w, &d->json);
+    json_object_begin(&d->w, NULL);
+    json_put_u64(&d->w, "node", command->node->config->node_id);
+    json_array_begin(&d->w, array);
+}
+
+/* False: it is no fault. */
+static bool
+draft_fault(struct draft *d,
+            const struct listed_segment *s,
+            enum segment_finding finding)
+{
+    char file[SEGMENT_FILE_BYTES];
+    if (finding == FOUND_WHOLE || finding == FOUND_DROPPED)
+        return false;
+    segment_name_format(s->name, file);
+    if (d->fault_count++ < FAULTS_NAMED)
+        bytes_printf(&d->faults, "%s is %s; ", file,
+                     finding == FOUND_MISSING ? "missing or short" : "damaged");
+    return true;
+}
+
+/* After the array's end. */
+static void
+draft_answer(struct draft *d, struct command *command)
+{
+    if (d->fault_count > 0) {
+        command_fail(command, EXIT_FAILED,
+                     "%.*ssegments that are not whole on this node: %" PRIu64
+                     ". It fetches them from the others: see 'archive status'",
+                     (int)d->faults.size, (const char *)d->faults.data, d->fault_count);
+        return;
+    }
+    json_object_end(&d->w);
+    bytes_put(&command->json, d->json.data, d->json.size);
+    bytes_put(&command->text, d->text.data, d->text.size);
+    command_done(command);
+}
+
+static void
+draft_fini(struct draft *d)
+{
+    bytes_fini(&d->json);
+    bytes_fini(&d->text);
+    bytes_fini(&d->faults);
+}
+
+/* --- verify --- */
+
+struct verification {
+    struct draft draft;
+    struct node *node;
+    EVP_MD_CTX *digest; /* of one topic, from start to end */
+    uint64_t size_bytes;
+    uint64_t segment_count;
+};
+
+static void
+must(int result)
+{
+    if (result != 1)
+        abort(); /* SHA-256 cannot fail but for memory */
+}
+
+static void
+begin_hash(struct verification *v)
+{
+    must(v->digest != NULL);
+    must(EVP_DigestInit_ex(v->digest, EVP_sha256(), NULL));
+    v->size_bytes = 0;
+}
+
+static void
+hash_cb(void *ctx, struct slice bytes)
+{
+    struct verification *v = ctx;
+    must(EVP_DigestUpdate(v->digest, bytes.data, bytes.size));
+    v->size_bytes += bytes.size;
+    v->segment_count++;
+}
+
+static void
+put_hash(struct verification *v, const struct queue *q, uint64_t end)
+{
+    struct json_writer *w = &v->draft.w;
+    uint8_t digest[SHA256_BYTES];
+    char hex[2 * SHA256_BYTES + 1];
+    must(EVP_DigestFinal_ex(v->digest, digest, NULL));
+    for (size_t i = 0; i < sizeof digest; i++)
+        (void)snprintf(hex + 2 * i, 3, "%02x", digest[i]);
+    json_object_begin(w, NULL);
+    json_put_string(w, "topic", q->name);
+    json_put_u64(w, "start", end - v->size_bytes);
+    json_put_u64(w, "end", end);
+    json_put_string(w, "sha256", hex);
+    json_object_end(w);
+    bytes_printf(&v->draft.text, "%s  %s, bytes %" PRIu64 " to %" PRIu64 "\n", hex,
+                 q->name, end - v->size_bytes, end);
+}
+
+static bool
+verified_cb(void *ctx,
+            const struct listed_segment *s,
+            enum segment_finding finding,
+            bool is_last)
+{
+    struct verification *v = ctx;
+    const struct queue *q = state_queue(replica_state(v->node->replica), s->name.topic);
+    (void)draft_fault(&v->draft, s, finding);
+    if (is_last && finding == FOUND_WHOLE && q != NULL)
+        put_hash(v, q, s->name.position + s->size_bytes);
+    if (is_last || finding != FOUND_WHOLE)
+        begin_hash(v);
+    return true;
+}
+
+static void
+answer_verify_cb(void *ctx,
+                 struct command *command,
+                 const struct archive_listing *listing)
+{
+    struct verification *v = ctx;
+    (void)listing;
+    json_array_end(&v->draft.w);
+    json_put_u64(&v->draft.w, "segments", v->segment_count);
+    bytes_printf(&v->draft.text,
+                 "node %" PRIu64 ": %" PRIu64 " segments, all as the catalogue says",
+                 v->node->config->node_id, v->segment_count);
+    draft_answer(&v->draft, command);
+}
+
+static void
+free_verify_cb(void *ctx)
+{
+    struct verification *v = ctx;
+    draft_fini(&v->draft);
+    EVP_MD_CTX_free(v->digest);
+    mem_free(v);
+}
+
+/* False: the command has failed and is gone. */
+static bool
+read_scope(struct command *command,
+           const struct command_args *args,
+           struct archive_scope *ret_scope)
+{
+    const struct queue *q = NULL;
+    if (args->word != NULL &&
+        (q = command_find(command, KIND_TOPIC, args->word)) == NULL)
+        return false;
+    ret_scope->topic = q == NULL ? 0 : q->number;
+    if (!command_read_time(command, args->from, &ret_scope->from_ms) ||
+        !command_read_time(command, args->to, &ret_scope->before_ms))
+        return false;
+    if (args->to == NULL || ret_scope->from_ms < ret_scope->before_ms)
+        return true;
+    command_fail(command, EXIT_USAGE, "--to must be later than --from");
+    return false;
+}
+
+static void
+run_verify(struct command *command)
+{
+    struct command_args args;
+    struct archive_scope scope;
+    if (!command_read_args(command, COMMAND_FROM | COMMAND_TO, &args) ||
+        !read_scope(command, &args, &scope))
+        return;
+    struct verification *v = mem_calloc(1, sizeof *v);
+    v->node = command->node;
+    v->digest = EVP_MD_CTX_new();
+    begin_hash(v);
+    draft_begin(&v->draft, command, "topics");
+    archive_task_begin(command, &scope,
+                       &(struct archive_task_callbacks){
+                           hash_cb, verified_cb, answer_verify_cb, free_verify_cb, v});
+}
+
+/* --- find --- */
+
+struct search {
+    struct draft draft;
+    struct archive_scope scope;
+    struct bytes key;
+    bool has_key;
+    uint32_t most;
+    uint32_t count;
+    uint64_t after;   /* a sequence number: many messages have the same time */
+    uint64_t next_ms; /* of the first one that is left out; 0: none is */
+    uint64_t read_bytes;
+};
+
+/* Escaped for the terminal too: a key is a client's. */
+static void
+put_field(struct draft *d, const char *name, struct slice value)
+{
+    if (value.size == 0 || !utf8_is_valid(value))
+        return;
+    json_put_text(&d->w, name, value);
+    bytes_printf(&d->text, " %s=\"", name);
+    json_escape(&d->text, value);
+    bytes_put_u8(&d->text, '"');
+}
+
+static void
+put_message(struct draft *d, const struct record_publish *p)
+{
+    const struct envelope envelope = envelope_read(p->envelope);
+    char id[UUID_TEXT_SIZE + 1] = "";
+    char time[COMMAND_TIME_BYTES];
+    uuid_format(&p->id, id);
+    command_time(p->fields.received_ms, time);
+    json_object_begin(&d->w, NULL);
+    json_put_string(&d->w, "id", id);
+    json_put_u64(&d->w, "sequence_number", envelope.sequence);
+    json_put_u64(&d->w, "accepted_ms", p->fields.received_ms);
+    json_put_u64(&d->w, "body_bytes", p->body.size);
+    bytes_printf(&d->text, "%s %s sequence=%" PRIu64 " bytes=%zu", time, id,
+                 envelope.sequence, p->body.size);
+    put_field(d, "key", p->key);
+    put_field(d, "kind", envelope.labels.kind);
+    put_field(d, "topic", envelope.labels.path);
+    json_object_end(&d->w);
+    bytes_put_u8(&d->text, '\n');
+}
+
+static bool
+is_match(const struct search *s, const struct record_publish *p)
+{
+    uint64_t at_ms = p->fields.received_ms;
+    return at_ms >= s->scope.from_ms &&
+           (s->scope.before_ms == 0 || at_ms < s->scope.before_ms) &&
+           (!s->has_key || slice_equal(p->key, slice_of(s->key.data, s->key.size)));
+}
+
+static void
+search_cb(void *ctx, struct slice bytes)
+{
+    struct search *s = ctx;
+    struct record_publish p;
+    s->read_bytes += bytes.size;
+    while (topic_read_message(&bytes, &p) == ST_OK) {
+        uint64_t sequence = envelope_read(p.envelope).sequence;
+        if (sequence <= s->after || !is_match(s, &p))
+            continue;
+        if (s->count == s->most) {
+            s->next_ms = p.fields.received_ms;
+            return;
+        }
+        s->count++;
+        s->after = sequence;
+        put_message(&s->draft, &p);
+    }
+}
+
+static bool
+searched_cb(void *ctx,
+            const struct listed_segment *segment,
+            enum segment_finding finding,
+            bool is_last)
+{
+    struct search *s = ctx;
+    (void)is_last;
+    return !draft_fault(&s->draft, segment, finding) && s->next_ms == 0;
+}
+
+static void
+answer_find_cb(void *ctx,
+               struct command *command,
+               const struct archive_listing *listing)
+{
+    struct search *s = ctx;
+    char next[COMMAND_TIME_BYTES];
+    (void)listing;
+    json_array_end(&s->draft.w);
+    json_put_u64(&s->draft.w, "read_bytes", s->read_bytes);
+    bytes_printf(&s->draft.text, "%u messages", s->count);
+    if (s->next_ms != 0) {
+        command_time(s->next_ms, next);
+        json_put_u64(&s->draft.w, "next_ms", s->next_ms);
+        json_put_u64(&s->draft.w, "next_after", s->after);
+        bytes_printf(&s->draft.text, "; there are more: --from %s --after %" PRIu64,
+                     next, s->after);
+    }
+    draft_answer(&s->draft, command);
+}
+
+static void
+free_find_cb(void *ctx)
+{
+    struct search *s = ctx;
+    draft_fini(&s->draft);
+    bytes_fini(&s->key);
+    mem_free(s);
+}
+
+static void
+run_find(struct command *command)
+{
+    struct command_args args;
+    struct archive_scope scope;
+    uint64_t after = 0;
+    if (!command_read_args(command,
+                           COMMAND_FROM | COMMAND_TO | COMMAND_KEY | COMMAND_AFTER |
+                               COMMAND_COUNT,
+                           &args) ||
+        !read_scope(command, &args, &scope))
+        return;
+    if (args.word == NULL || args.count > FIND_COUNT_MOST) {
+        command_fail(command, EXIT_USAGE,
+                     "a topic is wanted, and a --count of %d at most", FIND_COUNT_MOST);
+        return;
+    }
+    if (args.after != NULL && !command_read_number(args.after, &after)) {
+        command_fail(command, EXIT_USAGE, "--after takes a sequence number, from 1");
+        return;
+    }
+    struct search *s = mem_calloc(1, sizeof *s);
+    s->scope = scope;
+    s->after = after;
+    s->most = args.count != 0 ? args.count : FIND_COUNT;
+    s->has_key = args.key != NULL;
+    if (s->has_key)
+        bytes_put_text(&s->key, args.key);
+    draft_begin(&s->draft, command, "messages");
+    archive_task_begin(command, &scope,
+                       &(struct archive_task_callbacks){
+                           search_cb, searched_cb, answer_find_cb, free_find_cb, s});
+}
+
+const struct command_info COMMANDS_SCAN[] = {
+    {"archive", "verify", COMMAND_HERE, 0, 5, run_verify,
+     "archive verify [TOPIC] [--from TIME] [--to TIME]"},
+    {"archive", "find", COMMAND_HERE, 1, 11, run_find,
+     "archive find TOPIC [--from TIME] [--to TIME] [--key KEY] [--after NUMBER] "
+     "[--count N]"},
+    {.noun = NULL},
+};

@@ -1,0 +1,254 @@
+/* Archive tasks: each goes as far as it can in a turn. */
+#include "admin/commands/archive_scan.h"
+
+#include "archive/disk/dir.h"
+#include "archive/listing.h"
+#include "base/crc32c.h"
+#include "base/mem.h"
+#include "replica/archiving.h"
+
+#include <stdio.h>
+
+#define READING_TASKS 2 /* at once: half of the pool; and one that no key can take */
+#define PROGRESS_MS   500
+
+enum task_stage {
+    TASK_LISTING,
+    TASK_COMMITTING,
+    TASK_WRITING,
+    TASK_READING,
+};
+
+struct archive_task {
+    struct archive_task *next;
+    struct node *node;
+    struct command *command; /* NULL: the node is stopping */
+    struct archive_scope scope;
+    struct archive_task_callbacks callbacks;
+    enum task_stage stage;
+    uint64_t lead_count;
+    uint64_t awaited; /* a batch, then a look */
+    struct archive_listing listing;
+    size_t at; /* the segment that is being read */
+    uint64_t done_bytes;
+    uint64_t total_bytes;
+    uint64_t told_ms;
+    bool is_abandoned;
+    uv_work_t work;
+    struct bytes buffer;
+    enum segment_finding finding;
+};
+
+/* Its command is the caller's to end. */
+static struct command *
+end(struct archive_task *t)
+{
+    struct command *command = t->command;
+    struct archive_task **at = &t->node->archive_tasks;
+    while (*at != t)
+        at = &(*at)->next;
+    *at = t->next;
+    if (t->callbacks.free_cb != NULL)
+        t->callbacks.free_cb(t->callbacks.ctx);
+    archive_listing_fini(&t->listing);
+    bytes_fini(&t->buffer);
+    mem_free(t);
+    return command;
+}
+
+static void
+answer(struct archive_task *t)
+{
+    t->callbacks.answer_cb(t->callbacks.ctx, t->command, &t->listing);
+    (void)end(t);
+}
+
+static const struct archive_segment *
+in_catalogue(const struct archive_task *t, struct segment_name name)
+{
+    const struct queue *q = state_queue(replica_state(t->node->replica), name.topic);
+    return q == NULL ? NULL : topic_segment_at(q->topic, name.position);
+}
+
+/* --- reading --- */
+
+static void
+work_cb(uv_work_t *work)
+{
+    struct archive_task *t = work->data;
+    const struct archive_files files = archive_folder(t->node->config->data_dir);
+    const struct listed_segment *s = &t->listing.segments[t->at];
+    uint8_t *data = t->buffer.data;
+    enum status st = files.read(files.ctx, s->name, 0, s->size_bytes, data);
+    t->finding = st == ST_NOTFOUND ? FOUND_MISSING : FOUND_DAMAGED;
+    if (st != ST_OK || crc32c(0, data, s->size_bytes) != s->crc)
+        return;
+    t->finding = FOUND_WHOLE;
+    t->callbacks.read_cb(t->callbacks.ctx, slice_of(data, s->size_bytes));
+}
+
+static void read_next(struct archive_task *t);
+
+static void
+worked_cb(uv_work_t *work, int cancelled)
+{
+    struct archive_task *t = work->data;
+    const struct listed_segment *s = &t->listing.segments[t->at++];
+    (void)cancelled; /* nobody cancels it */
+    if (t->command == NULL) {
+        (void)end(t);
+        return;
+    }
+    if (t->finding != FOUND_WHOLE && in_catalogue(t, s->name) == NULL)
+        t->finding = FOUND_DROPPED;
+    else if (t->finding != FOUND_WHOLE)
+        archiving_doubt(t->node->replica, s->name);
+    t->done_bytes += s->size_bytes;
+    bool is_last =
+        t->at == t->listing.segment_count || s[1].name.topic != s->name.topic;
+    if (t->callbacks.found_cb(t->callbacks.ctx, s, t->finding, is_last) &&
+        !t->is_abandoned)
+        read_next(t);
+    else
+        answer(t);
+}
+
+static void
+read_next(struct archive_task *t)
+{
+    if (t->callbacks.read_cb == NULL || t->at == t->listing.segment_count) {
+        answer(t);
+        return;
+    }
+    t->stage = TASK_READING;
+    t->work.data = t;
+    bytes_reserve(&t->buffer, t->listing.segments[t->at].size_bytes);
+    (void)uv_queue_work(&t->node->loop, &t->work, work_cb, worked_cb);
+}
+
+static void
+tell(struct archive_task *t, uint64_t now_ms)
+{
+    char json[80];
+    if (t->command->progress_cb == NULL || now_ms < t->told_ms + PROGRESS_MS)
+        return;
+    t->told_ms = now_ms;
+    (void)snprintf(json, sizeof json, "{\"bytes\":%llu,\"total_bytes\":%llu}",
+                   (unsigned long long)t->done_bytes,
+                   (unsigned long long)t->total_bytes);
+    t->is_abandoned =
+        !t->command->progress_cb(t->command->done_ctx, slice_from_text(json));
+}
+
+/* --- before that --- */
+
+static bool
+is_in_scope(const struct archive_task *t, const struct listed_segment *s)
+{
+    const struct archive_scope *scope = &t->scope;
+    return (scope->topic == 0 || scope->topic == s->name.topic) &&
+           s->last_ms >= scope->from_ms &&
+           (scope->before_ms == 0 ||
+            in_catalogue(t, s->name)->first_ms < scope->before_ms);
+}
+
+static void
+list(struct archive_task *t)
+{
+    struct replica *r = t->node->replica;
+    struct archive_listing *l = &t->listing;
+    size_t count = 0;
+    archive_listing_fini(l);
+    (void)archive_listing_make(replica_state(r), NULL, 0, l);
+    t->total_bytes = 0;
+    for (size_t i = 0; i < l->segment_count; i++)
+        if (is_in_scope(t, &l->segments[i])) {
+            t->total_bytes += l->segments[i].size_bytes;
+            l->segments[count++] = l->segments[i];
+        }
+    l->segment_count = count;
+    t->lead_count = replica_lead_count(r);
+    t->awaited = broker_barrier(replica_broker(r)); /* 0 on a follower */
+    t->stage = TASK_COMMITTING;
+}
+
+static void
+await_commit(struct archive_task *t)
+{
+    struct replica *r = t->node->replica;
+    enum status st =
+        t->awaited == 0 ? ST_OK : replica_batch_status(r, t->lead_count, t->awaited);
+    if (st == ST_OK) {
+        t->awaited = archiving_look(r);
+        t->stage = TASK_WRITING;
+    } else if (st != ST_AGAIN) {
+        t->stage = TASK_LISTING;
+    }
+}
+
+static void
+go_on(struct archive_task *t, uint64_t now_ms)
+{
+    struct replica *r = t->node->replica;
+    if (t->stage == TASK_LISTING && !replica_is_handing_over(r))
+        list(t);
+    if (t->stage == TASK_COMMITTING)
+        await_commit(t);
+    if (t->stage == TASK_READING)
+        tell(t, now_ms);
+    else if (t->stage == TASK_WRITING && archiving_has_looked(r, t->awaited))
+        read_next(t);
+    else if (t->stage == TASK_WRITING && now_ms >= t->command->deadline_ms)
+        command_fail(end(t), EXIT_FAILED,
+                     "the disk of this node's archives has not answered for %d s",
+                     CONTROL_DEADLINE_MS / 1000);
+    else if (now_ms >= t->command->deadline_ms)
+        command_fail(end(t), EXIT_NO_LEADER,
+                     "this node leads, and commits nothing: ask another one");
+}
+
+void
+archive_task_begin(struct command *command,
+                   const struct archive_scope *scope,
+                   const struct archive_task_callbacks *callbacks)
+{
+    struct node *n = command->node;
+    struct archive_task *t = mem_alloc(sizeof *t);
+    unsigned reading = 0;
+    *t = (struct archive_task){.next = n->archive_tasks,
+                               .node = n,
+                               .command = command,
+                               .scope = *scope,
+                               .callbacks = *callbacks};
+    n->archive_tasks = t;
+    for (const struct archive_task *other = t; other != NULL; other = other->next)
+        reading += other->callbacks.read_cb != NULL;
+    if (reading > READING_TASKS + (command->caller == NULL))
+        command_fail(end(t), EXIT_REFUSED,
+                     "%u commands are reading this node's archives already: try again "
+                     "later, or on another node",
+                     reading - 1);
+    else
+        go_on(t, node_now_ms());
+}
+
+void
+archive_tasks_turn(struct node *n, uint64_t now_ms)
+{
+    for (struct archive_task *t = n->archive_tasks, *next; t != NULL; t = next) {
+        next = t->next;
+        go_on(t, now_ms);
+    }
+}
+
+void
+archive_tasks_stop(struct node *n)
+{
+    for (struct archive_task *t = n->archive_tasks, *next; t != NULL; t = next) {
+        next = t->next;
+        command_fail(t->command, EXIT_FAILED, "the node is stopping");
+        t->command = NULL;
+        if (t->stage != TASK_READING)
+            (void)end(t);
+    }
+}

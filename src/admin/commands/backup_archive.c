@@ -1,0 +1,121 @@
+/* The archives in a backup: their heads, and the stream. The node does not judge the files:
+ * a head has the catalogue's checksum, and holdfastctl has every backup examined. */
+#include "admin/commands/backup_archive.h"
+
+#include "admin/args.h"
+#include "admin/commands/archive_scan.h"
+#include "admin/stream.h"
+#include "archive/disk/dir.h"
+#include "backup/archive_format.h"
+#include "base/mem.h"
+#include "queue/subscription.h"
+#include "queue/topic.h"
+#include "replica/archiving.h"
+
+#include <string.h>
+
+struct source {
+    struct archive_files files;
+    struct node *node;
+    bool has_head;
+    bool is_unread; /* the segment at the end of the last piece */
+    size_t at;
+    size_t count;
+    struct listed_segment segments[];
+};
+
+static enum status
+fill_cb(void *ctx, struct bytes *out)
+{
+    struct source *source = ctx;
+    if (!source->has_head)
+        backup_archive_head_put(bytes_extend(out, BACKUP_ARCHIVE_HEAD_BYTES),
+                                (uint32_t)source->count);
+    source->has_head = true;
+    if (source->at == source->count)
+        return ST_OK;
+    struct listed_segment s = source->segments[source->at];
+    uint8_t *head = bytes_extend(out, BACKUP_SEGMENT_HEAD_BYTES + s.size_bytes);
+    uint8_t *data = head + BACKUP_SEGMENT_HEAD_BYTES;
+    source->is_unread =
+        source->files.read(source->files.ctx, s.name, 0, s.size_bytes, data) != ST_OK;
+    if (source->is_unread)
+        memset(data, 0, s.size_bytes);
+    backup_segment_head_put(head, &s);
+    source->at++;
+    return ST_OK;
+}
+
+/* Only the catalogue knows whether a file that is not there was dropped. If it was not, its
+ * zeros make the backup a damaged one. */
+static void
+amend_cb(void *ctx, struct bytes *piece)
+{
+    struct source *source = ctx;
+    struct replica *r = source->node->replica; /* NULL: the node is stopping */
+    if (!source->is_unread || r == NULL)
+        return;
+    source->is_unread = false;
+    struct listed_segment s = source->segments[source->at - 1];
+    const struct queue *q = state_queue(replica_state(r), s.name.topic);
+    if (q != NULL && topic_segment_at(q->topic, s.name.position) != NULL) {
+        archiving_doubt(r, s.name);
+        return;
+    }
+    s.name.topic = 0;
+    backup_segment_head_put(
+        piece->data + piece->size - s.size_bytes - BACKUP_SEGMENT_HEAD_BYTES, &s);
+}
+
+static void
+answer_cb(void *ctx, struct command *command, const struct archive_listing *listing)
+{
+    struct node *n = command->node;
+    const struct archive_report *report = &archiving_status(n->replica)->report;
+    size_t count = listing->segment_count;
+    (void)ctx;
+    if (count > 0 && report->missing + report->lost > 0) {
+        command_fail(
+            command, EXIT_REFUSED,
+            "this node lacks %llu segments of the archives: see 'archive status'",
+            (unsigned long long)(report->missing + report->lost));
+        return;
+    }
+    struct source *source =
+        mem_calloc(1, sizeof *source + count * sizeof source->segments[0]);
+    struct control_stream_source stream = {BACKUP_ARCHIVE_HEAD_BYTES, fill_cb, mem_free,
+                                           source, amend_cb};
+    source->node = n;
+    source->files = archive_folder(n->config->data_dir);
+    source->count = count;
+    for (size_t i = 0; i < count; i++) {
+        source->segments[i] = listing->segments[i];
+        stream.total_bytes +=
+            BACKUP_SEGMENT_HEAD_BYTES + listing->segments[i].size_bytes;
+    }
+    command->stream = control_stream_new(&n->loop, &stream);
+    struct json_writer w;
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_u64(&w, "node", n->config->node_id);
+    json_object_end(&w);
+    command_done(command);
+}
+
+void
+backup_archive_run(struct command *command)
+{
+    struct command_args args;
+    struct archive_scope scope = {.topic = 0};
+    if (!command_read_args(command, COMMAND_QUEUE | COMMAND_NO_WORD, &args))
+        return;
+    if (args.queue != NULL) {
+        const struct queue *q = command_find(command, KIND_QUEUE, args.queue);
+        if (q == NULL)
+            return;
+        scope.topic =
+            q->subscription != NULL ? q->subscription->fields.topic : q->number;
+    }
+    archive_task_begin(command, &scope,
+                       &(struct archive_task_callbacks){.answer_cb = answer_cb});
+}

@@ -1,0 +1,210 @@
+/* Commands: the verb create, which makes a queue, topic or subscription with its logins. */
+#include "admin/authz.h"
+#include "admin/commands/settings.h"
+#include "admin/commands/table.h"
+#include "admin/commands/topic.h"
+#include "auth/auth.h"
+#include "base/mem.h"
+#include "broker/operate.h"
+#include "broker/topics.h"
+#include "node/members.h"
+#include "node/parts.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* A queue's logins take 0.3 s of scrypt: libuv's pool makes them. */
+struct creation {
+    uv_work_t work;
+    struct command *command;
+    enum queue_kind kind;
+    struct command_args args;
+    struct subscription_spec spec;       /* of the others only its queue */
+    struct record_settings_set settings; /* that were given */
+    enum status status;
+    struct login_secret logins[ROLE_COUNT];
+    char names[ROLE_COUNT][LIMIT_USERNAME_BYTES + 1];
+    char passwords[ROLE_COUNT][33];
+};
+
+static void
+create_work_cb(uv_work_t *work)
+{
+    struct creation *c = work->data;
+    for (int i = 0; i < ROLE_COUNT && c->status == ST_OK; i++) {
+        auth_make_password(c->passwords[i]);
+        c->status = auth_make_secret(slice_from_text(c->names[i]),
+                                     slice_from_text(c->passwords[i]), &c->logins[i]);
+    }
+}
+
+static void
+describe_creation(const struct creation *c)
+{
+    struct command *command = c->command;
+    const struct config *config = command->node->config;
+    struct json_writer w;
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "queue", c->args.word);
+    json_put_string(&w, "kind", command_kind_name(c->kind));
+    bytes_printf(&command->text, "%s %s is created", command_kind_name(c->kind),
+                 c->args.word);
+    if (broker_is_host_label(slice_from_text(c->args.word))) {
+        char host[320];
+        (void)snprintf(host, sizeof host, "%s%s%s", c->args.word,
+                       config->queue_domain[0] != '\0' ? "." : "",
+                       config->queue_domain);
+        json_put_string(&w, "host", host);
+        bytes_printf(&command->text, "; its host name is %s", host);
+    } else {
+        char path[LIMIT_QUEUE_NAME_BYTES + 2];
+        (void)snprintf(path, sizeof path, "/%s", c->args.word);
+        json_put_string(&w, "path", path);
+        bytes_printf(&command->text, "; its address is wss://HOST:PORT%s", path);
+    }
+    json_object_begin(&w, "logins");
+    bytes_put_text(&command->text,
+                   "\nThese logins are shown once, and cannot be shown again:");
+    for (int i = 0; i < ROLE_COUNT; i++) {
+        json_object_begin(&w, command_role_name((enum login_role)i));
+        json_put_string(&w, "username", c->names[i]);
+        json_put_string(&w, "password", c->passwords[i]);
+        json_object_end(&w);
+        bytes_printf(&command->text, "\n  %-10s  username %-*s  password %s",
+                     command_role_name((enum login_role)i),
+                     (int)(strlen(c->args.word) + strlen("-subscriber")), c->names[i],
+                     c->passwords[i]);
+    }
+    json_object_end(&w);
+    json_object_end(&w);
+}
+
+static unsigned
+create_queue(struct broker *b, const struct queue_spec *spec)
+{
+    uint64_t batch = 0;
+    enum status st = broker_create_queue(b, spec, &batch);
+    return st == ST_OK        ? 0
+           : st == ST_EXISTS  ? FAILURE_NAME_TAKEN
+           : st == ST_INVALID ? FAILURE_NAME
+           : st == ST_RANGE   ? FAILURE_QUEUES
+           : st == ST_FULL    ? FAILURE_NO_ROOM
+                              : FAILURE_INTERNAL;
+}
+
+/* 0, or a failure. */
+static unsigned
+create(struct creation *c)
+{
+    struct node *n = c->command->node;
+    struct broker *b = replica_broker(n->replica);
+    struct queue_spec *spec = &c->spec.queue;
+    spec->name = slice_from_text(c->args.word);
+    spec->tier = c->args.tier;
+    memcpy(spec->logins, c->logins, sizeof spec->logins);
+    node_queue_settings(n, spec->tier, spec->settings);
+    if (c->kind == KIND_SUBSCRIPTION)
+        subscription_defaults(spec->settings);
+    for (uint32_t i = 0; i < c->settings.count; i++)
+        spec->settings[c->settings.items[i].id] = c->settings.items[i].value;
+    if (c->kind == KIND_SUBSCRIPTION)
+        return broker_create_subscription(b, &c->spec);
+    return c->kind == KIND_TOPIC ? broker_create_topic(b, spec) : create_queue(b, spec);
+}
+
+static void
+answer(const struct creation *c, unsigned code)
+{
+    struct command *command = c->command;
+    const struct state *s = replica_state(command->node->replica);
+    const struct queue *q = state_queue_by_name(s, c->spec.queue.name);
+    const char *name = c->args.word;
+    size_t suffix = c->kind == KIND_SUBSCRIPTION ? strlen(SUBSCRIPTION_DLQ_SUFFIX) : 0;
+    if (code == 0) {
+        describe_creation(c);
+        command_answer(command);
+    } else if (code == FAILURE_NAME_TAKEN) {
+        command_refuse(
+            command, code, "there is a %s '%s%s' already",
+            command_kind_name(q != NULL ? command_kind_of(command, q) : KIND_QUEUE),
+            name, q != NULL ? "" : SUBSCRIPTION_DLQ_SUFFIX);
+    } else if (code == FAILURE_NAME) {
+        command_refuse(
+            command, code,
+            "'%.200s' cannot be a %s's name: 1 to %zu of A-Z, a-z, 0-9, -, _ and .",
+            name, command_kind_name(c->kind), LIMIT_QUEUE_NAME_BYTES - suffix);
+    } else if (code == FAILURE_QUEUES) {
+        command_refuse(command, code,
+                       "there are as many queues already as there may be: delete some");
+    } else if (code == FAILURE_RANGE) {
+        command_refuse_range(command, state_queue_by_name(s, c->spec.topic),
+                             c->spec.from_ms, 0);
+    } else {
+        command_fail_code(command, code);
+    }
+}
+
+static void
+create_done_cb(uv_work_t *work, int cancelled)
+{
+    struct creation *c = work->data;
+    if (c->command->node->control == NULL)
+        command_fail(c->command, EXIT_FAILED, "the node is stopping");
+    else if (cancelled != 0 || c->status != ST_OK)
+        command_fail(c->command, EXIT_FAILED, "the logins could not be made");
+    else if (command_may_decide(c->command))
+        answer(c, create(c));
+    mem_free_secret(c);
+}
+
+/* False: the command has failed and is gone. */
+static bool
+read_subscription(struct command *command,
+                  const struct command_args *args,
+                  struct subscription_spec *spec)
+{
+    if (args->topic == NULL) {
+        command_fail(command, EXIT_USAGE, "of which topic? name it with --topic");
+        return false;
+    }
+    spec->topic = slice_from_text(args->topic);
+    return caller_needs(command, ACCESS_TO_SET, args->topic) &&
+           command_find(command, KIND_TOPIC, args->topic) != NULL &&
+           command_read_filter(command, args, &spec->filter) &&
+           command_read_time(command, args->from, &spec->from_ms);
+}
+
+static void
+run_create(struct command *command)
+{
+    struct creation *c = mem_calloc(1, sizeof *c);
+    unsigned options = COMMAND_SETTINGS | COMMAND_TIER;
+    c->command = command;
+    c->kind = command_noun_kind(command);
+    c->work.data = c;
+    if (c->kind == KIND_SUBSCRIPTION)
+        options |= COMMAND_TOPIC | COMMAND_KINDS | COMMAND_PREFIX | COMMAND_FROM;
+    if (!command_read_args(command, options, &c->args) ||
+        !caller_needs(command, ACCESS_ADMIN, c->args.word) ||
+        !command_read_settings(command, &c->args, c->kind, &c->settings) ||
+        (c->kind == KIND_SUBSCRIPTION &&
+         !read_subscription(command, &c->args, &c->spec))) {
+        mem_free(c);
+        return;
+    }
+    for (int i = 0; i < ROLE_COUNT; i++)
+        command_login_name(c->args.word, (enum login_role)i, c->names[i]);
+    (void)uv_queue_work(&command->node->loop, &c->work, create_work_cb, create_done_cb);
+}
+
+const struct command_info COMMANDS_CREATE[] = {
+    {"queue", "create", COMMAND_AT_LEADER, 1, 3 + SETTING_COUNT, run_create,
+     "queue create NAME [SETTING=VALUE...] [--tier standard|dev]"},
+    {"topic", "create", COMMAND_BY_RIGHT, 1, 3 + SETTING_COUNT, run_create,
+     "topic create NAME [SETTING=VALUE...] [--tier standard|dev]"},
+    {"subscription", "create", COMMAND_BY_RIGHT, 1, 11 + SETTING_COUNT, run_create,
+     "subscription create NAME --topic NAME [SETTING=VALUE...] [--kinds KIND,...] "
+     "[--prefix PATH] [--from TIME] [--tier standard|dev]"},
+    {.noun = NULL},
+};

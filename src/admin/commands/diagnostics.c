@@ -1,0 +1,406 @@
+/* Commands: those that only look, for the console and for holdfastctl problems
+ * (holdfast-insight(7)). src/diagnostics writes the answers; arguments and rights are here.
+ *
+ * Those that show numbers answer at once: they are asked every second, and waiting for a
+ * barrier would add an entry to the log each time. Those that show messages do wait. */
+#include "admin/authz.h"
+#include "admin/commands/settings.h"
+#include "admin/commands/table.h"
+#include "admin/commands/task.h"
+#include "broker/message_history.h"
+#include "diagnostics/browse.h"
+#include "diagnostics/ranking.h"
+#include "diagnostics/report.h"
+
+#include <string.h>
+
+#define RUNS_LISTED    20
+#define RUN_LISTED_MS  (10 * MINUTE_MS) /* after its end */
+#define EVENTS_LISTED  5
+#define SEARCH_COUNT   20
+#define ALSO_IN_LISTED 100
+
+static bool
+sees_cb(const void *command, const struct queue *q)
+{
+    return caller_sees(command, q);
+}
+
+static bool
+reads_cb(const void *command, const struct queue *q)
+{
+    return caller_has(command, ACCESS_TO_READ, q->name);
+}
+
+/* Begins the answer's object. */
+static struct report
+begin(struct command *command)
+{
+    struct node *n = command->node;
+    struct report r = {
+        .survey = rounds_survey(n),
+        .state = replica_state(n->replica),
+        .broker = replica_broker(n->replica),
+        .now_ms = rounds_time_ms(n),
+        .sees_nodes = caller_has(command, ACCESS_TO_SEE, ALL_NAMES),
+        .sees_cb = sees_cb,
+        .reads_cb = reads_cb,
+        .ctx = command,
+    };
+    json_write_begin(&r.w, &command->json);
+    json_object_begin(&r.w, NULL);
+    json_put_u64(&r.w, "at_ms", r.now_ms);
+    return r;
+}
+
+static void
+put_source(struct report *r)
+{
+    const struct cluster_facts *c = &r->survey->cluster;
+    json_put_u64(&r->w, "node", c->node);
+    json_put_u64(&r->w, "leader", c->is_serving ? c->node : 0);
+    if (c->is_serving)
+        json_put_u64(&r->w, "measured_since_ms", r->survey->since_ms);
+}
+
+/* --- Runs --- */
+
+/* Those that run come first, then the newest. */
+static void
+offer_runs(struct ranking *ranking, const struct queue *q, uint64_t ended_after_ms)
+{
+    const struct queue_run *run;
+    for (uint32_t age = 0; (run = run_by_age(q, age)) != NULL; age++) {
+        bool is_running = run->state == RUN_RUNNING;
+        uint64_t score = (uint64_t)is_running << 63 | run->started_ms;
+        if (run->kind != RUN_DRY_REPLAY &&
+            (is_running || run->ended_ms > ended_after_ms))
+            ranking_offer(ranking, (struct ranked){score, q, age});
+    }
+}
+
+static void
+put_runs(struct command *command, struct json_writer *w, const struct ranking *ranking)
+{
+    json_array_begin(w, "runs");
+    for (uint32_t i = 0; i < ranking->count; i++) {
+        const struct queue *q = ranking->top[i].item;
+        command_put_run(command, w, NULL, q, run_by_age(q, ranking->top[i].part));
+    }
+    json_array_end(w);
+    bytes_clear(&command->text); /* these answers are JSON only */
+}
+
+static void
+put_recent_runs(struct command *command, struct report *r)
+{
+    struct ranking ranking = {.most = RUNS_LISTED};
+    const struct surveyed_queue *sq = NULL;
+    uint64_t after_ms = r->now_ms - RUN_LISTED_MS;
+    while ((sq = survey_next(r->survey, sq)) != NULL) {
+        const struct queue *q = sq->facts.run_ms > after_ms ? report_seen(r, sq) : NULL;
+        if (q != NULL)
+            offer_runs(&ranking, q, after_ms);
+    }
+    put_runs(command, &r->w, &ranking);
+}
+
+/* --- The cluster --- */
+
+/* The members that take a walk over all queues. They depend on the caller's rules alone, so
+ * those who have the same ones share them for a round. */
+static void
+put_surveyed(struct command *command, struct report *r, const char *match)
+{
+    struct cache *cache = &command->node->rounds.survey.cache;
+    struct bytes *json = &command->json;
+    struct bytes words = {0};
+    size_t start = json->size;
+    bytes_put_u8(&words, command->caller != NULL);
+    bytes_put_block(&words,
+                    slice_of(match, strnlen(match, LIMIT_QUEUE_NAME_BYTES + 1)));
+    if (command->caller != NULL)
+        access_rules_format(command->caller, &words);
+    struct slice question = slice_of(words.data, words.size);
+    struct slice answer = cache_find(cache, question);
+    if (answer.size > 0) {
+        bytes_put_slice(json, answer);
+    } else {
+        report_problems(r, NULL, NULL);
+        report_queues(r, match);
+        put_recent_runs(command, r);
+        cache_add(cache, question, slice_of(json->data + start, json->size - start));
+    }
+    bytes_fini(&words);
+}
+
+static void
+run_overview(struct command *command)
+{
+    const struct viewer viewer = {.is_operator = command->caller == NULL,
+                                  .key = command->caller};
+    struct command_args args;
+    if (!command_read_args(command, COMMAND_MATCH | COMMAND_NO_WORD, &args))
+        return;
+    struct report r = begin(command);
+    put_source(&r);
+    report_nodes(&r);
+    put_surveyed(command, &r, args.match != NULL ? args.match : "");
+    json_array_begin(&r.w, "recent");
+    if (r.survey->cluster.is_serving)
+        broker_read_latest_audit(r.broker, EVENTS_LISTED, &viewer, &r.w);
+    json_array_end(&r.w);
+    json_object_end(&r.w);
+    command_done(command);
+}
+
+static void
+run_problem_list(struct command *command)
+{
+    struct report r = begin(command);
+    put_source(&r);
+    report_problems(&r, NULL, &command->text);
+    json_object_end(&r.w);
+    command_done(command);
+}
+
+static void
+run_node_health(struct command *command)
+{
+    rounds_write_health(command->node, &command->json);
+    command_done(command);
+}
+
+/* An older node has no such command, and is shown without these numbers. */
+static void
+health_told_cb(void *ctx, struct command *command)
+{
+    if (command->exit == EXIT_DONE)
+        rounds_read_health(ctx, command->peer,
+                           slice_of(command->json.data, command->json.size));
+}
+
+void
+insight_turn(struct node *n, uint64_t now_ms)
+{
+    const struct cluster_facts *c = &n->rounds.survey.cluster;
+    if (!rounds_turn(n, now_ms))
+        return;
+    for (uint32_t i = 0; i < c->node_count; i++)
+        if (c->nodes[i].is_reached && c->nodes[i].id != c->node)
+            control_ask_peer(n, c->nodes[i].id, "{\"argv\":[\"node\",\"health\"]}",
+                             health_told_cb, n);
+}
+
+/* --- One queue or topic --- */
+
+static void
+put_setting(const struct command *command,
+            struct report *r,
+            const struct queue *q,
+            enum setting_id id)
+{
+    struct setting_right needed = command_setting_right(q, id);
+    uint64_t value = q->settings[id];
+    const struct setting_info *info = setting_info(id);
+    struct json_writer *w = &r->w;
+    char text[COMMAND_SETTING_BYTES];
+    command_format_setting(r->state, id, value, text);
+    json_object_begin(w, NULL);
+    json_put_string(w, "name", info->name);
+    json_put_bool(w, "may_set", caller_has(command, needed.rights, needed.name));
+    if (id == SETTING_DEAD_LETTERS_TO) {
+        json_put_string(w, "value", text);
+    } else if (setting_word(id, value).size > 0) {
+        json_put_string(w, "value", text);
+        json_array_begin(w, "words");
+        for (uint64_t word = info->least; word <= info->most; word++)
+            json_put_text(w, NULL, setting_word(id, word));
+        json_array_end(w);
+    } else {
+        json_put_u64(w, "value", value);
+        json_put_u64(w, "min", info->least);
+        json_put_u64(w, "max", info->most);
+    }
+    json_object_end(w);
+}
+
+static void
+run_queue_inspect(struct command *command)
+{
+    const struct queue *q = command_find(command, KIND_QUEUE, command->argv[2]);
+    struct ranking runs = {.most = RUNS_KEPT};
+    if (q == NULL)
+        return;
+    enum queue_kind kind = command_kind_of(command, q);
+    if (kind == KIND_TOPIC) {
+        command_fail_code(command, FAILURE_IS_TOPIC);
+        return;
+    }
+    struct report r = begin(command);
+    put_source(&r);
+    report_queue(&r, q);
+    offer_runs(&runs, q, 0);
+    put_runs(command, &r.w, &runs);
+    json_array_begin(&r.w, "settings");
+    for (enum setting_id id = 0; id < SETTING_COUNT; id++)
+        if (command_has_setting(kind, id))
+            put_setting(command, &r, q, id);
+    json_array_end(&r.w);
+    json_object_end(&r.w);
+    command_done(command);
+}
+
+static void
+run_topic_inspect(struct command *command)
+{
+    const struct queue *q = command_find(command, KIND_TOPIC, command->argv[2]);
+    if (q == NULL)
+        return;
+    struct report r = begin(command);
+    report_topic(&r, q);
+    json_object_end(&r.w);
+    command_done(command);
+}
+
+/* --- Messages --- */
+
+/* NULL: the command has failed and is gone. */
+static const struct queue *
+find_readable(struct command *command, const char *name)
+{
+    return caller_needs(command, ACCESS_TO_READ, name)
+               ? command_find(command, KIND_QUEUE, name)
+               : NULL;
+}
+
+/* All but the queue. NULL, or what is wrong. */
+static const char *
+read_search(const struct command_args *args, struct search *search, struct uuid *after)
+{
+    *search = (struct search){
+        .state =
+            args->state != NULL ? messages_find_state(args->state) : MESSAGE_WAITING,
+        .match = slice_from_text(args->match != NULL ? args->match : ""),
+        .after = args->after != NULL ? after : NULL,
+        .count = args->count != 0 ? args->count : SEARCH_COUNT,
+    };
+    if (search->count > SEARCH_COUNT_MOST)
+        search->count = SEARCH_COUNT_MOST;
+    if (args->queue == NULL)
+        return "which queue? name it with --queue";
+    if (search->state == MESSAGE_STATES)
+        return "--state takes waiting, delayed, held or dead";
+    if (args->after != NULL && !command_read_id(args->after, after))
+        return "--after takes the id of a message";
+    return NULL;
+}
+
+static void
+run_msg_search(struct command *command)
+{
+    unsigned options = COMMAND_QUEUE | COMMAND_STATE | COMMAND_MATCH | COMMAND_AFTER |
+                       COMMAND_COUNT | COMMAND_NO_WORD;
+    struct command_args args;
+    struct search search;
+    struct uuid after;
+    if (!command_read_args(command, options, &args))
+        return;
+    const char *wrong = read_search(&args, &search, &after);
+    if (wrong != NULL) {
+        command_fail(command, EXIT_USAGE, "%s", wrong);
+        return;
+    }
+    search.queue = find_readable(command, args.queue);
+    if (search.queue == NULL)
+        return;
+    struct report r = begin(command);
+    messages_put_page(&r.w, r.state, r.broker, &search);
+    json_object_end(&r.w);
+    command_answer_look(command);
+}
+
+/* The next queue by name, after that one or (NULL) the first, in which the caller may read
+ * a message of that id. A subscription stands for its NAME.dlq. */
+static const struct queue *
+next_with(const struct command *command,
+          const struct queue *after,
+          const struct uuid *id)
+{
+    const struct state *s = replica_state(command->node->replica);
+    const struct queue *q = after != NULL
+                                ? state_queue_next(after)
+                                : state_queue_from(s, slice_from_text(""), false);
+    for (; q != NULL; q = state_queue_next(q))
+        if (story_find(s, q, id) != NULL && command_kind_of(command, q) != KIND_DLQ &&
+            reads_cb(command, q))
+            return q;
+    return NULL;
+}
+
+/* Only a topic's message can be in several queues. */
+static void
+put_also_in(const struct command *command,
+            struct json_writer *w,
+            const struct queue *q,
+            const struct message *m)
+{
+    const struct queue *other = NULL;
+    json_array_begin(w, "also_in");
+    for (int i = 0; m->fields.envelope_size > 0 && i < ALSO_IN_LISTED; i++) {
+        other = next_with(command, other, &m->id);
+        if (other == NULL)
+            break;
+        if (other != q)
+            json_put_string(w, NULL, other->name);
+    }
+    json_array_end(w);
+}
+
+static void
+run_msg_inspect(struct command *command)
+{
+    const struct state *s = replica_state(command->node->replica);
+    const struct queue *q;
+    struct command_args args;
+    struct uuid id;
+    if (!command_read_args(command, COMMAND_QUEUE, &args))
+        return;
+    if (args.word == NULL || !command_read_id(args.word, &id)) {
+        command_fail(command, EXIT_USAGE, "the id of a message is wanted");
+        return;
+    }
+    if (args.queue == NULL)
+        q = next_with(command, NULL, &id);
+    else if ((q = find_readable(command, args.queue)) == NULL)
+        return;
+    const struct message *m = q != NULL ? story_find(s, q, &id) : NULL;
+    if (m == NULL) {
+        command_fail(command, EXIT_NOT_FOUND,
+                     "there is no such message: nothing is kept of one that was "
+                     "acknowledged or deleted, or has expired");
+        return;
+    }
+    struct report r = begin(command);
+    messages_put_one(&r.w, q, m, r.now_ms);
+    put_also_in(command, &r.w, q, m);
+    json_object_end(&r.w);
+    command_answer_look(command);
+}
+
+const struct command_info COMMANDS_INSIGHT[] = {
+    {"overview", "show", COMMAND_AT_LEADER_IF_ANY, 0, 2, run_overview,
+     "overview show [--match TEXT]"},
+    {"problem", "list", COMMAND_AT_LEADER_IF_ANY, 0, 0, run_problem_list,
+     "problem list"},
+    {"node", "health", COMMAND_HERE, 0, 0, run_node_health, "node health"},
+    {"queue", "inspect", COMMAND_BY_RIGHT, 1, 1, run_queue_inspect,
+     "queue inspect NAME"},
+    {"topic", "inspect", COMMAND_BY_RIGHT, 1, 1, run_topic_inspect,
+     "topic inspect NAME"},
+    {"msg", "search", COMMAND_BY_RIGHT, 2, 10, run_msg_search,
+     "msg search --queue NAME [--state STATE] [--match TEXT] [--after ID] [--count N]"},
+    {"msg", "inspect", COMMAND_BY_RIGHT, 1, 3, run_msg_inspect,
+     "msg inspect ID [--queue NAME]"},
+    {.noun = NULL},
+};

@@ -1,0 +1,141 @@
+/* Commands: the noun dlq: dead letters go back among the waiting, or for good. */
+#include "admin/authz.h"
+#include "admin/commands/bulk.h"
+#include "admin/commands/table.h"
+#include "base/json.h"
+#include "broker/dead_letters.h"
+#include "queue/bulk.h"
+
+/* Every redrive of a subscription is a run, so that its pause and its limits hold. */
+static void
+redrive_one_by_run(struct command *command, const struct queue *q, struct message *m)
+{
+    struct broker *b = replica_broker(command->node->replica);
+    const struct run_spec spec = {.kind = RUN_REDRIVE, .most = 1, .only = m};
+    if (m->place != PLACE_WAITING)
+        command_fail(command, EXIT_REFUSED,
+                     "the message does not wait in %s: see 'msg history' there",
+                     m->queue->name);
+    else
+        command_answer_start(command, q, &spec, broker_start_run(b, q, &spec));
+}
+
+static void
+redrive_one(struct command *command,
+            const struct command_args *args,
+            const struct queue *q)
+{
+    struct uuid id;
+    uint64_t batch = 0;
+    struct json_writer w;
+    if (!command_read_id(args->word, &id)) {
+        command_fail(command, EXIT_USAGE, "'%s' is not the id of a message",
+                     args->word);
+        return;
+    }
+    struct message *m =
+        dead_letters_find(replica_state(command->node->replica), q, &id);
+    bool is_there = m != NULL;
+    if (is_there && m->queue != q && !args->is_dry) {
+        redrive_one_by_run(command, q, m);
+        return;
+    }
+    enum status st = is_there ? ST_OK : ST_NOTFOUND;
+    struct broker *b = replica_broker(command->node->replica);
+    if (is_there && args->is_dry)
+        batch = broker_barrier(b);
+    else if (is_there)
+        st = broker_redrive(b, slice_from_text(q->name), &id, &batch);
+    if (st == ST_CORRUPT) {
+        command_fail(command, EXIT_REFUSED,
+                     "the body of the message is damaged: it cannot be redriven");
+        return;
+    }
+    if (st != ST_OK) {
+        command_fail_status(command, st, "there is no such message in the DLQ");
+        return;
+    }
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "queue", q->name);
+    json_put_string(&w, "id", args->word);
+    json_put_u64(&w, "redriven", 1);
+    json_put_bool(&w, "dry_run", args->is_dry);
+    json_object_end(&w);
+    bytes_printf(&command->text, "%s %s in queue %s",
+                 args->is_dry ? "would be redriven:" : "redriven:", args->word,
+                 q->name);
+    command_wait_batch(command, batch);
+}
+
+static void
+run_dlq_redrive(struct command *command)
+{
+    struct command_args args;
+    if (!command_read_args(command,
+                           COMMAND_QUEUE | COMMAND_ALL | COMMAND_COUNT |
+                               COMMAND_FILTER | COMMAND_DRY | COMMAND_RATE |
+                               COMMAND_NO_WAIT,
+                           &args))
+        return;
+    if ((args.word != NULL) + args.is_all + (args.count > 0) != 1 ||
+        (args.word != NULL && args.filter != NULL)) {
+        command_fail(command, EXIT_USAGE,
+                     "one of ID, --all and --count is wanted; --filter goes with the "
+                     "last two");
+        return;
+    }
+    const struct queue *q = command_find_queue(command, &args);
+    if (q == NULL || !caller_needs(command, ACCESS_MANAGE, q->name))
+        return;
+    bool needs_run = args.rate != 0 || args.has_no_wait;
+    bool has_text = command_filter_text(args.filter) != NULL;
+    if (needs_run && !args.is_all)
+        command_fail(command, EXIT_USAGE, "--rate and --no-wait go with --all");
+    else if (q->topic != NULL)
+        command_fail_code(command, FAILURE_IS_TOPIC);
+    else if (command_kind_of(command, q) == KIND_DLQ)
+        command_fail(command, EXIT_USAGE,
+                     "%s has the dead letters of a subscription: name the subscription",
+                     q->name);
+    else if (q->subscription != NULL && args.count > RUN_STEP_MESSAGES)
+        command_fail(command, EXIT_USAGE,
+                     "--count is at most %d for a subscription: take --all",
+                     RUN_STEP_MESSAGES);
+    else if (has_text && needs_run)
+        command_fail(command, EXIT_USAGE, "--rate and --no-wait do not go with text=");
+    else if (has_text && q->subscription != NULL && args.is_all && !args.is_dry)
+        command_fail(command, EXIT_USAGE,
+                     "for a subscription text= needs --count, of at most %d",
+                     RUN_STEP_MESSAGES);
+    else if (args.word != NULL)
+        redrive_one(command, &args, q);
+    else if (((args.is_all && !has_text) || q->subscription != NULL) && !args.is_dry)
+        command_bulk_run(command, &args, RUN_REDRIVE);
+    else
+        command_bulk(command, &args, true, SWEEP_DEAD);
+}
+
+static void
+run_dlq_purge(struct command *command)
+{
+    struct command_args args;
+    if (!command_read_args(command,
+                           COMMAND_QUEUE | COMMAND_COUNT | COMMAND_FILTER | COMMAND_DRY,
+                           &args))
+        return;
+    if (args.word != NULL) {
+        command_fail(command, EXIT_USAGE, "'%s' cannot stand here", args.word);
+        return;
+    }
+    command_bulk(command, &args, false, SWEEP_DEAD);
+}
+
+const struct command_info COMMANDS_DLQ[] = {
+    {"dlq", "redrive", COMMAND_BY_RIGHT, 1, 12, run_dlq_redrive,
+     "dlq redrive ID|--all|--count N [--queue NAME] [--filter NAME=VALUE,...] "
+     "[--dry-run] [--rate N] [--no-wait]"},
+    {"dlq", "purge", COMMAND_AT_LEADER, 0, 8, run_dlq_purge,
+     "dlq purge [--queue NAME] [--count N] [--filter NAME=VALUE,...] [--dry-run]"},
+    {.noun = NULL},
+};

@@ -1,0 +1,23 @@
+# The handlers of admin commands, mostly one file per noun.
+noinst_LIBRARIES += src/admin/commands/libadmin_commands.a
+src_admin_commands_libadmin_commands_a_SOURCES = \
+	src/admin/commands/archive.c \
+	src/admin/commands/archive_scan.c src/admin/commands/archive_scan.h \
+	src/admin/commands/backup.c \
+	src/admin/commands/backup_archive.c src/admin/commands/backup_archive.h \
+	src/admin/commands/bulk.c src/admin/commands/bulk.h \
+	src/admin/commands/cluster.c \
+	src/admin/commands/create.c \
+	src/admin/commands/diagnostics.c \
+	src/admin/commands/dlq.c \
+	src/admin/commands/key.c \
+	src/admin/commands/login.c \
+	src/admin/commands/members.c \
+	src/admin/commands/msg.c \
+	src/admin/commands/queue.c \
+	src/admin/commands/queue_request.c \
+	src/admin/commands/session.c \
+	src/admin/commands/settings.c src/admin/commands/settings.h \
+	src/admin/commands/table.c src/admin/commands/table.h \
+	src/admin/commands/task.c src/admin/commands/task.h \
+	src/admin/commands/topic.c src/admin/commands/topic.h

@@ -1,0 +1,196 @@
+/* Commands: the noun key: access keys, for the pull API and administration from afar.
+ *
+ * A secret is shown once, by the command that makes it, and is in no list and no log.
+ * A rotation may let the old one live on for a while (--keep), so that there is no
+ * moment in which clients fail. */
+#include "admin/args.h"
+#include "admin/commands/table.h"
+#include "auth/auth.h"
+#include "base/json.h"
+#include "base/mem.h"
+#include "broker/access.h"
+#include "node/members.h"
+
+static void
+run_key_list(struct command *command)
+{
+    const struct state *s = replica_state(command->node->replica);
+    uint64_t now_ms = broker_cluster_time_ms(replica_broker(command->node->replica));
+    struct json_writer w;
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_array_begin(&w, "keys");
+    for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n)) {
+        const struct record_access *key =
+            &CONTAINER_OF(n, struct kept_access, in_access)->fields;
+        json_object_begin(&w, NULL);
+        json_put_text(&w, "id", key->id);
+        json_put_text(&w, "allow", key->rules);
+        if (key->until_ms > now_ms)
+            json_put_u64(&w, "old_secret_until_ms", key->until_ms);
+        json_object_end(&w);
+        bytes_printf(&command->text, "%s%-24.*s %.*s",
+                     command->text.size > 0 ? "\n" : "", (int)key->id.size,
+                     (const char *)key->id.data, (int)key->rules.size,
+                     (const char *)key->rules.data);
+    }
+    json_array_end(&w);
+    json_object_end(&w);
+    command_done(command);
+}
+
+/* Makes a secret, which the answer tells when it is committed. */
+static void
+set_key(struct command *command, struct record_access *key, const char *old_secret)
+{
+    struct json_writer w;
+    char *secret = mem_alloc(33);
+    uint64_t batch = 0;
+    auth_make_password(secret);
+    key->secrets[0] = slice_from_text(secret);
+    enum status st =
+        broker_set_access(replica_broker(command->node->replica), key, &batch);
+    if (st == ST_OK) {
+        json_write_begin(&w, &command->json);
+        json_object_begin(&w, NULL);
+        json_put_text(&w, "id", key->id);
+        json_put_string(&w, "secret", secret);
+        json_put_text(&w, "allow", key->rules);
+        if (key->until_ms != 0)
+            json_put_u64(&w, "old_secret_until_ms", key->until_ms);
+        json_object_end(&w);
+        bytes_printf(&command->text,
+                     "%sThis secret is shown once, and cannot be shown again:\n"
+                     "  id %.*s  secret %s",
+                     old_secret, (int)key->id.size, (const char *)key->id.data, secret);
+        command_wait_batch(command, batch);
+    } else if (st == ST_INVALID) {
+        command_fail(command, EXIT_USAGE,
+                     "'%.*s' cannot be a key's name: 1 to %d of A-Z, a-z, 0-9, - and _",
+                     (int)key->id.size, (const char *)key->id.data,
+                     LIMIT_ACCESS_ID_BYTES);
+    } else if (st == ST_RANGE) {
+        command_fail(command, EXIT_REFUSED,
+                     "there are %d keys already, and may not be "
+                     "more: delete some",
+                     LIMIT_ACCESS_KEYS);
+    } else {
+        command_fail_status(command, st, "");
+    }
+    mem_free_secret(secret);
+}
+
+static void
+run_key_create(struct command *command)
+{
+    const struct state *s = replica_state(command->node->replica);
+    struct command_args args;
+    struct access_key rules;
+    const char *error = "say what it may do with --allow, as in --allow "
+                        "'orders*:publish,consume' (more than once, too)";
+    if (!command_read_args(command, COMMAND_ALLOW, &args))
+        return;
+    if (args.word == NULL) {
+        command_fail(command, EXIT_USAGE, "which key? give it a name");
+        return;
+    }
+    struct record_access key = {.id = slice_from_text(args.word)};
+    if (args.allow != NULL)
+        key.rules = slice_from_text(args.allow);
+    if (args.allow == NULL || access_rules_parse(key.rules, &rules, &error) != ST_OK) {
+        command_fail(command, EXIT_USAGE, "%s", error);
+        return;
+    }
+    if (access_find(s, key.id) != NULL) {
+        command_fail(command, EXIT_EXISTS,
+                     "there is a key '%s' already: 'key rotate' makes a new secret",
+                     args.word);
+        return;
+    }
+    set_key(command, &key, "");
+}
+
+/* NULL: the command has failed and is gone. */
+static const struct record_access *
+find_key(struct command *command, const char *word)
+{
+    const struct state *s = replica_state(command->node->replica);
+    const struct kept_access *kept =
+        word == NULL ? NULL : access_find(s, slice_from_text(word));
+    if (kept == NULL)
+        command_fail(command, word == NULL ? EXIT_USAGE : EXIT_NOT_FOUND,
+                     word == NULL ? "which key?" : "there is no key '%s'", word);
+    return kept == NULL ? NULL : &kept->fields;
+}
+
+static void
+run_key_rotate(struct command *command)
+{
+    struct command_args args;
+    if (!command_read_args(command, COMMAND_KEEP, &args))
+        return;
+    const struct record_access *old = find_key(command, args.word);
+    if (old == NULL)
+        return;
+    struct record_access key = {.id = old->id, .rules = old->rules};
+    struct bytes text = {0};
+    if (old->secrets[0].size == 0) { /* Restored from a backup without secrets. */
+        bytes_put_text(&text, "The key had no secret, so no old secret stays valid.\n");
+    } else if (args.keep_secs > 0) {
+        key.secrets[1] = old->secrets[0];
+        key.until_ms = broker_cluster_time_ms(replica_broker(command->node->replica)) +
+                       args.keep_secs * 1000ull;
+        bytes_printf(&text, "The old secret is good for another %u s.\n",
+                     args.keep_secs);
+    } else {
+        bytes_put_text(&text, "The old secret is worth nothing now.\n");
+    }
+    bytes_put_u8(&text, 0);
+    set_key(command, &key, (const char *)text.data);
+    bytes_fini(&text);
+}
+
+static void
+run_key_delete(struct command *command)
+{
+    uint64_t batch = 0;
+    const char *id = command->argv[2];
+    if (find_key(command, id) == NULL)
+        return;
+    enum status st = broker_delete_access(replica_broker(command->node->replica),
+                                          slice_from_text(id), &batch);
+    if (st != ST_OK) {
+        command_fail_status(command, st, "there is no such key");
+        return;
+    }
+    bytes_printf(&command->text, "key %s is deleted", id);
+    command_wait_batch(command, batch);
+}
+
+static void
+run_key_self(struct command *command)
+{
+    struct json_writer w;
+    if (command->caller == NULL) {
+        command_fail(command, EXIT_USAGE, "the control socket is used without a key");
+        return;
+    }
+    access_rules_format(command->caller, &command->text);
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_text(&w, "id", slice_of(command->caller->id, command->caller->id_size));
+    json_put_text(&w, "allow", slice_of(command->text.data, command->text.size));
+    json_object_end(&w);
+    command_done(command);
+}
+
+const struct command_info COMMANDS_KEY[] = {
+    {"key", "self", COMMAND_HERE, 0, 0, run_key_self, "key self"},
+    {"key", "create", COMMAND_AT_LEADER, 1, 3, run_key_create,
+     "key create NAME --allow RULE..."},
+    {"key", "list", COMMAND_AT_LEADER, 0, 0, run_key_list, "key list"},
+    {"key", "rotate", COMMAND_AT_LEADER, 1, 3, run_key_rotate,
+     "key rotate NAME [--keep SECS]"},
+    {"key", "delete", COMMAND_AT_LEADER, 1, 1, run_key_delete, "key delete NAME"},
+    {.noun = NULL},
+};

@@ -1,0 +1,169 @@
+/* Commands: the list of all queues; showing and deleting a queue, topic or subscription. */
+#include "admin/authz.h"
+#include "admin/commands/settings.h"
+#include "admin/commands/table.h"
+#include "admin/commands/topic.h"
+#include "broker/dead_letters.h"
+#include "queue/subscription.h"
+#include "queue/topic.h"
+
+/* An answer goes from node to node in one frame: the settings of more queues are left to
+ * queue show. */
+#define SETTINGS_LISTED_MOST 1000
+
+static void
+put_queue(struct json_writer *w, const struct command *command, const struct queue *q)
+{
+    struct queue_live live;
+    static const char *const columns[STATS_COLUMNS] = {
+        "messages",       "publishers",     "subscribers",
+        "saved_sessions", "administrators", "unacknowledged",
+        "dead_letter",    "delayed",        "durable"};
+    broker_queue_live(replica_broker(command->node->replica), q, &live);
+    json_put_string(w, "queue", q->name);
+    json_put_string(w, "kind", command_kind_name(command_kind_of(command, q)));
+    json_put_string(w, "tier", q->tier == TIER_DEV ? "dev" : "standard");
+    for (size_t i = 0; i < STATS_COLUMNS; i++)
+        json_put_u64(w, columns[i], live.columns[i]);
+    json_put_u64(w, "leased", q->counts.leased);
+    json_put_u64(w, "polls", live.polls);
+    json_put_u64(w, "memory_bytes", q->counts.memory_bytes);
+    json_put_u64(w, "received_total", q->totals.received);
+    json_put_u64(w, "delivered_total", q->totals.delivered);
+    json_put_u64(w, "acked_total", q->totals.acked);
+}
+
+static void
+put_settings(struct json_writer *w,
+             const struct command *command,
+             const struct queue *q)
+{
+    enum queue_kind kind = command_kind_of(command, q);
+    json_object_begin(w, "settings");
+    for (enum setting_id id = 0; id < SETTING_COUNT; id++)
+        if (command_has_setting(kind, id))
+            command_put_setting(w, replica_state(command->node->replica), id,
+                                q->settings[id]);
+    json_object_end(w);
+}
+
+static void
+run_queue_list(struct command *command)
+{
+    struct node *n = command->node;
+    const struct state *s = replica_state(n->replica);
+    struct json_writer w;
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_array_begin(&w, "queues");
+    LIST_FOREACH (node, &s->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        if (!caller_sees(command, q))
+            continue;
+        json_object_begin(&w, NULL);
+        put_queue(&w, command, q);
+        if (s->queue_count <= SETTINGS_LISTED_MOST)
+            put_settings(&w, command, q);
+        json_object_end(&w);
+        bytes_printf(&command->text, "%s%-24s %10llu messages %8llu held %8llu dead",
+                     command->text.size > 0 ? "\n" : "", q->name,
+                     (unsigned long long)q->counts.messages,
+                     (unsigned long long)q->counts.held,
+                     (unsigned long long)dead_letters_count(s, q));
+    }
+    json_array_end(&w);
+    json_object_end(&w);
+    command_done(command);
+}
+
+static void
+describe_counts(struct command *command, const struct queue *q)
+{
+    struct queue_live live;
+    broker_queue_live(replica_broker(command->node->replica), q, &live);
+    bytes_printf(&command->text,
+                 "\nmessages %llu, held %llu, dead letters %llu, memory %llu bytes"
+                 "\nheld under a lease %llu, waiting polls %llu",
+                 (unsigned long long)q->counts.messages,
+                 (unsigned long long)q->counts.held,
+                 (unsigned long long)dead_letters_count(
+                     replica_state(command->node->replica), q),
+                 (unsigned long long)q->counts.memory_bytes,
+                 (unsigned long long)q->counts.leased, (unsigned long long)live.polls);
+}
+
+static void
+run_show(struct command *command)
+{
+    const struct queue *q =
+        command_find(command, command_noun_kind(command), command->argv[2]);
+    struct json_writer w;
+    if (q == NULL)
+        return;
+    enum queue_kind kind = command_kind_of(command, q);
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    put_queue(&w, command, q);
+    bytes_printf(&command->text, "%s %s (%s)", command_kind_name(kind), q->name,
+                 q->tier == TIER_DEV ? "dev" : "standard");
+    if (kind == KIND_TOPIC)
+        command_show_topic(command, &w, q);
+    else
+        describe_counts(command, q);
+    if (kind == KIND_SUBSCRIPTION)
+        command_show_subscription(command, &w, q);
+    put_settings(&w, command, q);
+    json_object_end(&w);
+    for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
+        char value[COMMAND_SETTING_BYTES];
+        command_format_setting(replica_state(command->node->replica), id,
+                               q->settings[id], value);
+        if (command_has_setting(kind, id))
+            bytes_printf(&command->text, "\n%-28s %s", setting_info(id)->name, value);
+    }
+    command_answer_look(command);
+}
+
+static void
+run_delete(struct command *command)
+{
+    const char *name = command->argv[2];
+    const struct queue *q = command_find(command, command_noun_kind(command), name);
+    uint64_t batch = 0;
+    if (q == NULL)
+        return;
+    enum queue_kind kind = command_kind_of(command, q);
+    bool has_topic = kind == KIND_SUBSCRIPTION &&
+                     caller_has(command, ACCESS_ADMIN, q->subscription->topic->name);
+    if (!has_topic && !caller_needs(command, ACCESS_ADMIN, name))
+        return;
+    enum status st = broker_delete_queue(replica_broker(command->node->replica),
+                                         slice_from_text(name), &batch);
+    if (st == ST_OK) {
+        bytes_printf(&command->text, "%s %s is deleted", command_kind_name(kind), name);
+        command_wait_batch(command, batch);
+    } else if (st == ST_CONFLICT && kind == KIND_TOPIC) {
+        command_refuse(command, FAILURE_IN_USE,
+                       "topic %s still has subscriptions (%u): delete them first", name,
+                       q->topic->subscription_count);
+    } else if (st == ST_CONFLICT) {
+        command_refuse(
+            command, FAILURE_IN_USE,
+            "%s has the dead letters of a subscription, and is deleted with it", name);
+    } else {
+        command_fail(command, EXIT_NO_LEADER, "not deleted: %s", status_name(st));
+    }
+}
+
+const struct command_info COMMANDS_QUEUE[] = {
+    {"queue", "list", COMMAND_AT_LEADER, 0, 0, run_queue_list, "queue list"},
+    {"queue", "show", COMMAND_AT_LEADER, 1, 1, run_show, "queue show NAME"},
+    {"queue", "delete", COMMAND_AT_LEADER, 1, 1, run_delete, "queue delete NAME"},
+    {"topic", "show", COMMAND_BY_RIGHT, 1, 1, run_show, "topic show NAME"},
+    {"topic", "delete", COMMAND_BY_RIGHT, 1, 1, run_delete, "topic delete NAME"},
+    {"subscription", "show", COMMAND_BY_RIGHT, 1, 1, run_show,
+     "subscription show NAME"},
+    {"subscription", "delete", COMMAND_BY_RIGHT, 1, 1, run_delete,
+     "subscription delete NAME"},
+    {.noun = NULL},
+};

@@ -1,0 +1,103 @@
+/* Commands: whoever may use the control socket is an administrator of every queue, and a key of
+ * those that it has rights on. What one asks over wss is asked here in the same words, and the
+ * reply is the same. */
+#include "admin/args.h"
+#include "admin/commands/table.h"
+#include "broker/authz.h"
+#include "broker/events.h"
+#include "broker/operate.h"
+#include "protocol/websocket/request.h"
+
+#include <string.h>
+
+/* text is UTF-8, as all words of commands are. NULL: no memory. */
+static struct request *
+parse(struct slice text)
+{
+    struct speaker speaker = {.role = ROLE_ADMIN, .type = QUEUE_DISTRIBUTE};
+    struct request_parser *parser = request_parser_new();
+    struct request *r = request_parse(parser, &speaker, true, text);
+    request_parser_free(parser);
+    return r;
+}
+
+/* One of them is enough. */
+static uint8_t
+rights_for(const struct request *r)
+{
+    return r->parcel.kind == PARCEL_ADMIN ? rights_needed_for(r->admin->command)
+                                          : ACCESS_TO_SEE;
+}
+
+/* NULL: the command has failed and is gone. */
+static const struct queue *
+find_queue(struct command *command, const struct command_args *args, size_t size)
+{
+    const struct queue *q = command_find_queue(command, args);
+    if (q == NULL || size <= q->settings[SETTING_MAX_WS_MSG_LEN])
+        return q;
+    command_fail(command, EXIT_USAGE,
+                 "a request has at most %llu bytes "
+                 "(max-ws-msg-len of queue %s)",
+                 (unsigned long long)q->settings[SETTING_MAX_WS_MSG_LEN], q->name);
+    return NULL;
+}
+
+static void
+run_ask(struct command *command)
+{
+    struct command_args args;
+    if (!command_read_args(command, COMMAND_QUEUE, &args))
+        return;
+    struct slice text = slice_from_text(args.word != NULL ? args.word : "");
+    struct request *r = parse(text);
+    if (r == NULL) {
+        command_fail_status(command, ST_NOMEM, "");
+        return;
+    }
+    command->queue_rights = rights_for(r);
+    const struct queue *q = find_queue(command, &args, text.size);
+    if (q == NULL) {
+        parcel_free(&r->parcel);
+        return;
+    }
+    r->parcel.conn = command_wait_reply(command);
+    enum status st =
+        broker_ask(replica_broker(command->node->replica), slice_from_text(q->name), r);
+    if (st != ST_OK)
+        command_fail_status(command, st, "there is no such queue");
+}
+
+/* The requests audit and notices, about the whole cluster. */
+static void
+run_events(struct command *command)
+{
+    struct broker *b = replica_broker(command->node->replica);
+    struct request *r = parse(slice_from_text(command->argv[2]));
+    struct json_writer w;
+    if (r == NULL) {
+        command_fail_status(command, ST_NOMEM, "");
+        return;
+    }
+    if (r->code != 0 || r->parcel.kind != PARCEL_ADMIN || r->admin->events.list == 0) {
+        command_fail(command, EXIT_USAGE, "%s",
+                     failure_text(r->code != 0 ? r->code : FAILURE_COMMAND));
+    } else {
+        json_write_begin(&w, &command->json);
+        json_object_begin(&w, NULL);
+        broker_read_events(b, &r->admin->events,
+                           &(struct viewer){.is_operator = command->caller == NULL,
+                                            .key = command->caller},
+                           &w);
+        json_object_end(&w);
+        command_wait_batch(command, broker_barrier(b));
+    }
+    parcel_free(&r->parcel);
+}
+
+const struct command_info COMMANDS_ADMIN[] = {
+    {"admin", "ask", COMMAND_AT_LEADER, 1, 3, run_ask,
+     "admin ask REQUEST [--queue NAME]"},
+    {"admin", "events", COMMAND_AT_LEADER, 1, 1, run_events, "admin events REQUEST"},
+    {.noun = NULL},
+};

@@ -1,0 +1,345 @@
+/* Commands: the verb set, which changes the limits and other settings of a queue, topic or
+ * subscription, also those that an administrator can only read. Nothing that a queue has
+ * is taken away by a lower limit: the answer says what it means for what is there. */
+#include "admin/commands/settings.h"
+
+#include "admin/authz.h"
+#include "admin/commands/table.h"
+#include "broker/topics.h"
+#include "rpc/error.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define BIT(name) (UINT64_C(1) << SETTING_##name)
+
+#define OF_ARCHIVES     (BIT(ARCHIVE_DAYS) | BIT(ARCHIVE_MAX_BYTES))
+#define OF_DAYS         (BIT(MAX_REPLAYS_PER_DAY) | BIT(MAX_REDRIVES_PER_DAY))
+/* They would part a subscription from its dead letters or its topic. */
+#define OF_PLAIN_QUEUES (BIT(DEAD_LETTERS_TO) | BIT(DELETE_UNUSED_SECS))
+#define OF_CONNECTIONS                                                                 \
+    (BIT(MAX_WS_MSG_LEN) | BIT(NO_REPLY_TIMEOUT_SECS) | BIT(MAX_TASKS) |               \
+     BIT(MAX_WRITE_QUEUE_BYTES) | BIT(MESSAGE_TIMEOUT_SECS))
+#define OF_HISTORY                                                                     \
+    (BIT(STATS_FREQUENCY_SECS) | BIT(STATS_RETENTION_YRS) |                            \
+     BIT(USAGE_FREQUENCY_SECS) | BIT(USAGE_RETENTION_YRS))
+#define OF_PUBLISHES                                                                   \
+    (BIT(DELAY_SECS) | BIT(MAX_MESSAGE_BYTES) | BIT(DEFAULT_DURABILITY) |              \
+     BIT(CONTENT_DEDUP) | BIT(DEDUP_WINDOW_SECS))
+
+bool
+command_has_setting(enum queue_kind kind, enum setting_id id)
+{
+    static const uint64_t settings[] = {
+        [KIND_QUEUE] = ~(OF_ARCHIVES | OF_DAYS),
+        [KIND_TOPIC] = OF_ARCHIVES | OF_CONNECTIONS | OF_HISTORY | OF_PUBLISHES,
+        [KIND_SUBSCRIPTION] = ~(OF_ARCHIVES | OF_PLAIN_QUEUES),
+        [KIND_DLQ] = ~(OF_ARCHIVES | OF_DAYS | OF_PLAIN_QUEUES),
+    };
+    return (settings[kind] >> id & 1) != 0;
+}
+
+void
+command_format_setting(const struct state *s,
+                       enum setting_id id,
+                       uint64_t value,
+                       char ret_text[COMMAND_SETTING_BYTES])
+{
+    struct slice word = setting_word(id, value);
+    if (id == SETTING_DEAD_LETTERS_TO) {
+        const struct queue *q = state_queue(s, (uint32_t)value);
+        (void)snprintf(ret_text, COMMAND_SETTING_BYTES, "%s", q == NULL ? "" : q->name);
+    } else if (word.size > 0) {
+        (void)snprintf(ret_text, COMMAND_SETTING_BYTES, "%.*s", (int)word.size,
+                       (const char *)word.data);
+    } else {
+        (void)snprintf(ret_text, COMMAND_SETTING_BYTES, "%llu",
+                       (unsigned long long)value);
+    }
+}
+
+void
+command_put_setting(struct json_writer *w,
+                    const struct state *s,
+                    enum setting_id id,
+                    uint64_t value)
+{
+    char text[COMMAND_SETTING_BYTES];
+    command_format_setting(s, id, value, text);
+    if (id == SETTING_DEAD_LETTERS_TO || setting_word(id, value).size > 0)
+        json_put_string(w, setting_info(id)->name, text);
+    else
+        json_put_u64(w, setting_info(id)->name, value);
+}
+
+/* --- reading --- */
+
+/* argv[2] is the queue that the settings are for. */
+static bool
+read_target(struct command *command, const char *name, uint64_t *ret_number)
+{
+    const struct state *s = replica_state(command->node->replica);
+    const struct queue *q = state_queue_by_name(s, slice_from_text(name));
+    if (name[0] != '\0' && !caller_needs(command, ACCESS_PUBLISH | ACCESS_MANAGE, name))
+        return false;
+    if (name[0] != '\0' && (q == NULL || strcmp(name, command->argv[2]) == 0)) {
+        command_fail(command, q == NULL ? EXIT_NOT_FOUND : EXIT_USAGE,
+                     q == NULL ? "dead-letters-to: there is no queue '%s'"
+                               : "dead-letters-to: '%s' is the queue itself; its dead "
+                                 "letters stay with it when nothing is given",
+                     name);
+        return false;
+    }
+    if (q != NULL && q->topic != NULL) {
+        command_refuse(command, FAILURE_IS_TOPIC,
+                       "dead-letters-to: '%s' is a topic, which holds no messages",
+                       name);
+        return false;
+    }
+    *ret_number = q == NULL ? 0 : q->number;
+    return true;
+}
+
+/* False: the command has failed and is gone. */
+static bool
+read_value(struct command *command,
+           enum setting_id id,
+           const char *text,
+           uint64_t *ret_value)
+{
+    char range[SETTING_RANGE_BYTES];
+    if (id == SETTING_DEAD_LETTERS_TO)
+        return read_target(command, text, ret_value);
+    if (setting_parse(id, slice_from_text(text), ret_value) == ST_OK)
+        return true;
+    setting_describe(id, range);
+    command_fail(command, EXIT_USAGE, "%s: '%s' is %s", setting_info(id)->name, text,
+                 range);
+    return false;
+}
+
+static bool
+has_setting(const struct record_settings_set *set, enum setting_id id)
+{
+    for (uint32_t i = 0; i < set->count; i++)
+        if (set->items[i].id == id)
+            return true;
+    return false;
+}
+
+bool
+command_read_settings(struct command *command,
+                      const struct command_args *args,
+                      enum queue_kind kind,
+                      struct record_settings_set *ret_set)
+{
+    struct record_settings_set set = {.count = 0};
+    for (size_t i = 0; i < args->setting_count; i++) {
+        const char *word = args->settings[i];
+        const char *equals = strchr(word, '=');
+        size_t size = equals != NULL ? (size_t)(equals - word) : strlen(word);
+        enum setting_id id = setting_find(slice_of(word, size));
+        uint64_t value = 0;
+        if (equals == NULL)
+            command_fail(command, EXIT_USAGE, "'%s' is no SETTING=VALUE", word);
+        else if (id == SETTING_COUNT)
+            command_fail(command, EXIT_USAGE,
+                         "there is no setting '%.*s': %s show lists them", (int)size,
+                         word, command->argv[0]);
+        else if (!command_has_setting(kind, id))
+            command_fail(command, EXIT_USAGE, "%s is no setting of a %s",
+                         setting_info(id)->name, command_kind_name(kind));
+        else if (has_setting(&set, id))
+            command_fail(command, EXIT_USAGE, "%s is given twice",
+                         setting_info(id)->name);
+        else if (read_value(command, id, equals + 1, &value)) {
+            set.items[set.count].id = id;
+            set.items[set.count++].value = value;
+            continue;
+        }
+        return false;
+    }
+    *ret_set = set;
+    return true;
+}
+
+/* False: it is too long. */
+static bool
+copy_given(const char *given, char *out, size_t size)
+{
+    return given == NULL || (size_t)snprintf(out, size, "%s", given) < size;
+}
+
+bool
+command_read_filter(struct command *command,
+                    const struct command_args *args,
+                    struct filter *filter)
+{
+    if (copy_given(args->kinds, filter->kinds, sizeof filter->kinds) &&
+        copy_given(args->prefix, filter->prefix, sizeof filter->prefix) &&
+        filter_is_good(filter))
+        return true;
+    command_refuse(
+        command, FAILURE_TOPIC_FILTER,
+        "a kind has 1 to %d characters, all kinds with their commas at most %d, and a "
+        "prefix at most %d: printable ASCII without blank, comma, quote and backslash",
+        LIMIT_KIND_BYTES, LIMIT_KINDS_BYTES, LIMIT_PATH_BYTES);
+    return false;
+}
+
+/* --- set --- */
+
+/* What is there is above the new limit: what that means. */
+static void
+put_note(struct bytes *out,
+         const struct queue *q,
+         uint64_t tasks,
+         enum setting_id id,
+         uint64_t value)
+{
+    if (id == SETTING_MAX_MESSAGES && q->counts.messages >= value)
+        bytes_printf(out,
+                     "\nthe queue has %llu messages: they stay, and publishers are "
+                     "refused (%d) until it has fewer than %llu",
+                     (unsigned long long)q->counts.messages, FAILURE_QUEUE_FULL,
+                     (unsigned long long)value);
+    else if (id == SETTING_MAX_MESSAGES_MEMORY && q->counts.memory_bytes >= value)
+        bytes_printf(out,
+                     "\nits messages take %llu bytes: they stay, and publishers are "
+                     "refused (%d) until they take less",
+                     (unsigned long long)q->counts.memory_bytes, FAILURE_QUEUE_MEMORY);
+    else if (id == SETTING_MAX_TASKS && tasks >= value)
+        bytes_printf(out,
+                     "\nthere are %llu connections: they stay, and no other can log in "
+                     "until there are fewer than %llu",
+                     (unsigned long long)tasks, (unsigned long long)value);
+    else if (id == SETTING_LOG_LEVEL)
+        bytes_put_text(out,
+                       "\nthis log-level is what cfg get shows; what a node logs is "
+                       "set in its holdfast.conf");
+}
+
+static void
+describe_filter(struct command *command,
+                struct json_writer *w,
+                const struct filter *old,
+                const struct filter *now)
+{
+    json_put_string(w, "kinds", now->kinds);
+    json_put_string(w, "prefix", now->prefix);
+    bytes_printf(&command->text, "%-28s '%s', was '%s'\n%-28s '%s', was '%s'", "kinds",
+                 now->kinds, old->kinds, "prefix", now->prefix, old->prefix);
+}
+
+/* Before the change is made: it tells the old values too. filter: NULL if it stays. */
+static void
+describe(struct command *command,
+         const struct queue *q,
+         const struct record_settings_set *set,
+         const struct filter *filter)
+{
+    const struct state *s = replica_state(command->node->replica);
+    struct json_writer w;
+    struct queue_live live;
+    struct bytes notes = {0};
+    char old[COMMAND_SETTING_BYTES];
+    char now[COMMAND_SETTING_BYTES];
+    broker_queue_live(replica_broker(command->node->replica), q, &live);
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, command->argv[0], q->name);
+    if (filter != NULL)
+        describe_filter(command, &w, &q->subscription->fields.filter, filter);
+    json_object_begin(&w, "settings");
+    for (uint32_t i = 0; i < set->count; i++)
+        command_put_setting(&w, s, set->items[i].id, set->items[i].value);
+    json_object_end(&w);
+    json_object_begin(&w, "before");
+    for (uint32_t i = 0; i < set->count; i++) {
+        enum setting_id id = set->items[i].id;
+        command_format_setting(s, id, q->settings[id], old);
+        command_format_setting(s, id, set->items[i].value, now);
+        command_put_setting(&w, s, id, q->settings[id]);
+        bytes_printf(&command->text, "%s%-28s %s, was %s",
+                     command->text.size > 0 ? "\n" : "", setting_info(id)->name, now,
+                     old);
+        put_note(&notes, q, live.tasks, id, set->items[i].value);
+    }
+    json_object_end(&w);
+    if (notes.size > 0)
+        json_put_text(&w, "note", slice_of(notes.data + 1, notes.size - 1));
+    json_object_end(&w);
+    bytes_put(&command->text, notes.data, notes.size);
+    bytes_fini(&notes);
+}
+
+/* How much of the nodes a name may use is for who makes names, and how often a
+ * subscription may ask for runs is for who has its topic. */
+struct setting_right
+command_setting_right(const struct queue *q, enum setting_id id)
+{
+    bool is_quota = id == SETTING_ARCHIVE_MAX_BYTES ||
+                    (id < SETTING_MANUAL_COUNT && !setting_info(id)->is_writable);
+    const struct queue *owner = (OF_DAYS >> id & 1) != 0 ? q->subscription->topic : q;
+    return (struct setting_right){is_quota ? ACCESS_ADMIN : ACCESS_TO_SET, owner->name};
+}
+
+/* The settings go first: a filter that was read is not refused. */
+static void
+change(struct command *command,
+       const struct queue *q,
+       const struct record_settings_set *set,
+       const struct filter *filter)
+{
+    struct broker *b = replica_broker(command->node->replica);
+    uint64_t batch = 0;
+    describe(command, q, set, filter);
+    enum status st =
+        set->count == 0 ? ST_OK
+                        : broker_set_settings(b, slice_from_text(q->name), set, &batch);
+    unsigned code = st == ST_OK && filter != NULL ? broker_set_filter(b, q, filter) : 0;
+    if (st != ST_OK)
+        command_fail_status(command, st, "there is no such queue");
+    else if (code != 0)
+        command_fail_code(command, code);
+    else
+        command_answer(command);
+}
+
+static void
+run_change(struct command *command)
+{
+    enum queue_kind noun = command_noun_kind(command);
+    unsigned options = noun == KIND_SUBSCRIPTION ? COMMAND_KINDS | COMMAND_PREFIX : 0;
+    struct command_args args;
+    struct record_settings_set set;
+    if (!command_read_args(command, options | COMMAND_SETTINGS, &args))
+        return;
+    const struct queue *q = command_find(command, noun, args.word);
+    if (q == NULL ||
+        !command_read_settings(command, &args, command_kind_of(command, q), &set))
+        return;
+    for (uint32_t i = 0; i < set.count; i++) {
+        struct setting_right needed = command_setting_right(q, set.items[i].id);
+        if (!caller_needs(command, needed.rights, needed.name))
+            return;
+    }
+    if (args.kinds == NULL && args.prefix == NULL) {
+        change(command, q, &set, NULL);
+        return;
+    }
+    struct filter filter = q->subscription->fields.filter;
+    if (caller_needs(command, ACCESS_TO_SET, q->subscription->topic->name) &&
+        command_read_filter(command, &args, &filter))
+        change(command, q, &set, &filter);
+}
+
+const struct command_info COMMANDS_SETTINGS[] = {
+    {"queue", "set", COMMAND_AT_LEADER, 2, 1 + SETTING_COUNT, run_change,
+     "queue set NAME SETTING=VALUE..."},
+    {"topic", "set", COMMAND_BY_RIGHT, 2, 1 + SETTING_COUNT, run_change,
+     "topic set NAME SETTING=VALUE..."},
+    {"subscription", "set", COMMAND_BY_RIGHT, 2, 5 + SETTING_COUNT, run_change,
+     "subscription set NAME [SETTING=VALUE...] [--kinds KIND,...] [--prefix PATH]"},
+    {.noun = NULL},
+};

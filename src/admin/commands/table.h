@@ -1,0 +1,36 @@
+/* The table of all admin commands that a node implements.
+ *
+ * Each file of handlers defines one array of commands. COMMAND_GROUPS lists those arrays
+ * with their hooks, and the server passes it to the dispatcher. */
+#ifndef HF_ADMIN_COMMANDS_TABLE_H
+#define HF_ADMIN_COMMANDS_TABLE_H
+
+#include "admin/registry.h"
+
+extern const struct command_group COMMAND_GROUPS[];
+
+extern const struct command_info COMMANDS_ADMIN[];
+extern const struct command_info COMMANDS_ARCHIVE[];
+extern const struct command_info COMMANDS_SCAN[];
+extern const struct command_info COMMANDS_BACKUP[];
+extern const struct command_info COMMANDS_CLUSTER[];
+extern const struct command_info COMMANDS_CREATE[];
+extern const struct command_info COMMANDS_DLQ[];
+extern const struct command_info COMMANDS_INSIGHT[];
+extern const struct command_info COMMANDS_KEY[];
+extern const struct command_info COMMANDS_LOGIN[];
+extern const struct command_info COMMANDS_MEMBERS[];
+extern const struct command_info COMMANDS_MSG[];
+extern const struct command_info COMMANDS_QUEUE[];
+extern const struct command_info COMMANDS_RUN[];
+extern const struct command_info COMMANDS_SESSION[];
+extern const struct command_info COMMANDS_SETTINGS[];
+extern const struct command_info COMMANDS_TOPIC[];
+
+/* These functions are hooks of the groups. See struct command_group. */
+void insight_turn(struct node *n, uint64_t now_ms);
+void backup_turn(struct node *n, uint64_t now_ms);
+void backup_stop(struct node *n);
+bool members_answer_removed(struct command *command);
+
+#endif

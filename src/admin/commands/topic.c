@@ -1,0 +1,240 @@
+/* Commands: what only topics and subscriptions have: their lists, pause and resume, and
+ * the start of a replay. They are made, shown, set and deleted as queues are. */
+#include "admin/commands/topic.h"
+
+#include "admin/authz.h"
+#include "admin/commands/table.h"
+#include "admin/commands/task.h"
+#include "broker/dead_letters.h"
+#include "broker/topics.h"
+
+#include <string.h>
+
+#define DAY_MS 86400000
+
+static uint64_t
+now_ms(const struct command *command)
+{
+    return broker_cluster_time_ms(replica_broker(command->node->replica));
+}
+
+/* --- Topics --- */
+
+static uint64_t
+archived(const struct topic *t)
+{
+    return t->end.sequence - topic_seek(t, 0).sequence;
+}
+
+static void
+put_topic(struct json_writer *w, const struct queue *q)
+{
+    json_put_string(w, "topic", q->name);
+    json_put_u64(w, "subscriptions", q->topic->subscription_count);
+    json_put_u64(w, "published", q->topic->end.sequence - 1);
+    json_put_u64(w, "archive_messages", archived(q->topic));
+    json_put_u64(w, "archive_bytes", topic_archive_bytes(q->topic));
+    json_put_u64(w, "archive_since_ms", q->topic->since_ms);
+}
+
+void
+command_show_topic(struct command *command,
+                   struct json_writer *w,
+                   const struct queue *q)
+{
+    const struct topic *t = q->topic;
+    char since[COMMAND_TIME_BYTES];
+    command_time(t->since_ms, since);
+    put_topic(w, q);
+    bytes_printf(&command->text,
+                 "\npublished %llu, subscriptions %u"
+                 "\narchive: %llu messages, %llu bytes, all since %s",
+                 (unsigned long long)t->end.sequence - 1, t->subscription_count,
+                 (unsigned long long)archived(t),
+                 (unsigned long long)topic_archive_bytes(t), since);
+}
+
+static void
+list_topic(struct command *command, struct json_writer *w, const struct queue *q)
+{
+    (void)command;
+    if (q->topic == NULL)
+        return;
+    json_object_begin(w, NULL);
+    put_topic(w, q);
+    json_object_end(w);
+}
+
+static void
+run_topic_list(struct command *command)
+{
+    command_list(command, 0, "topics", list_topic);
+}
+
+/* --- Subscriptions --- */
+
+static void
+put_subscription(struct json_writer *w, const struct subscription *sub)
+{
+    json_put_string(w, "subscription", sub->queue->name);
+    json_put_string(w, "topic", sub->topic->name);
+    json_put_string(w, "state", subscription_state_name(sub));
+    json_put_string(w, "kinds", sub->fields.filter.kinds);
+    json_put_string(w, "prefix", sub->fields.filter.prefix);
+    json_put_u64(w, "lag", subscription_lag(sub));
+    json_put_u64(w, "missed", sub->fields.missed);
+}
+
+static void
+show_latest(struct command *command,
+            struct json_writer *w,
+            const struct queue *q,
+            enum run_kind kind)
+{
+    const struct queue_run *run;
+    for (uint32_t age = 0; (run = run_by_age(q, age)) != NULL; age++) {
+        if (run->kind != kind)
+            continue;
+        command_put_run(command, w, run_kind_name(kind), q, run);
+        return;
+    }
+}
+
+void
+command_show_subscription(struct command *command,
+                          struct json_writer *w,
+                          const struct queue *q)
+{
+    const struct subscription *sub = q->subscription;
+    const struct subscription_fields *f = &sub->fields;
+    bool is_today = f->day == now_ms(command) / DAY_MS;
+    uint32_t replays = is_today ? f->replays : 0;
+    uint32_t redrives = is_today ? f->redrives : 0;
+    put_subscription(w, sub);
+    json_put_u64(w, "replays_today", replays);
+    json_put_u64(w, "redrives_today", redrives);
+    bytes_printf(
+        &command->text,
+        "\ntopic %s, kinds %s, prefix %s"
+        "\n%s: lag %llu, missed %llu"
+        "\ntoday (UTC): replays %u, redrives %u",
+        sub->topic->name, f->filter.kinds[0] != '\0' ? f->filter.kinds : "(all)",
+        f->filter.prefix[0] != '\0' ? f->filter.prefix : "(none)",
+        subscription_state_name(sub), (unsigned long long)subscription_lag(sub),
+        (unsigned long long)f->missed, replays, redrives);
+    show_latest(command, w, q, RUN_REPLAY);
+    show_latest(command, w, q, RUN_REDRIVE);
+}
+
+static void
+list_subscription(struct command *command, struct json_writer *w, const struct queue *q)
+{
+    if (q->subscription == NULL)
+        return;
+    json_object_begin(w, NULL);
+    put_subscription(w, q->subscription);
+    json_put_u64(w, "messages", q->counts.messages);
+    json_put_u64(w, "dead_letter",
+                 dead_letters_count(replica_state(command->node->replica), q));
+    json_object_end(w);
+}
+
+static void
+run_subscription_list(struct command *command)
+{
+    command_list(command, COMMAND_TOPIC, "subscriptions", list_subscription);
+}
+
+/* Both are for who has the topic: a pause is how a subscription is revoked. */
+static void
+run_pause_or_resume(struct command *command)
+{
+    const struct queue *q = command_find(command, KIND_SUBSCRIPTION, command->argv[2]);
+    struct json_writer w;
+    if (q == NULL ||
+        !caller_needs(command, ACCESS_TO_SET, q->subscription->topic->name))
+        return;
+    bool is_pause = strcmp(command->argv[1], "pause") == 0;
+    unsigned code =
+        broker_set_paused(replica_broker(command->node->replica), q, is_pause);
+    if (code != 0) {
+        command_fail_code(command, code);
+        return;
+    }
+    json_write_begin(&w, &command->json);
+    list_subscription(command, &w, q);
+    bytes_printf(&command->text, "subscription %s is %s; its lag is %llu", q->name,
+                 is_pause ? "paused" : "resumed",
+                 (unsigned long long)subscription_lag(q->subscription));
+    command_answer(command);
+}
+
+/* --- Replays --- */
+
+void
+command_refuse_range(struct command *command,
+                     const struct queue *topic,
+                     uint64_t from_ms,
+                     uint64_t to_ms)
+{
+    char from[COMMAND_TIME_BYTES], since[COMMAND_TIME_BYTES], now[COMMAND_TIME_BYTES];
+    const char *wrong = from_ms > now_ms(command)       ? "in the future"
+                        : to_ms != 0 && to_ms < from_ms ? "after its end"
+                        : to_ms == from_ms              ? "also its end"
+                                                        : "before the archive";
+    command_time(from_ms, from);
+    command_time(topic->topic->since_ms, since);
+    command_time(now_ms(command), now);
+    command_refuse(command, FAILURE_RANGE,
+                   "the range begins at %s, which is %s: topic %s has %llu messages "
+                   "from %s up to now, %s",
+                   from, wrong, topic->name, (unsigned long long)archived(topic->topic),
+                   since, now);
+}
+
+static void
+run_replay_start(struct command *command)
+{
+    unsigned options = COMMAND_SUBSCRIPTION | COMMAND_FROM | COMMAND_TO | COMMAND_KEY |
+                       COMMAND_RATE | COMMAND_DRY | COMMAND_NO_WAIT | COMMAND_NO_WORD;
+    struct command_args args;
+    if (!command_read_args(command, options, &args))
+        return;
+    const char *name =
+        args.subscription != NULL ? args.subscription : command->own_queue;
+    if (name == NULL || args.from == NULL) {
+        command_fail(command, EXIT_USAGE, "a replay needs --%s",
+                     name == NULL ? "subscription NAME" : "from TIME");
+        return;
+    }
+    struct run_spec spec = {
+        .kind = args.is_dry ? RUN_DRY_REPLAY : RUN_REPLAY,
+        .rate = args.rate,
+        .key = slice_from_text(args.key != NULL ? args.key : ""),
+    };
+    const struct queue *q = command_find(command, KIND_SUBSCRIPTION, name);
+    if (q == NULL || !caller_needs(command, ACCESS_MANAGE, name) ||
+        !command_read_time(command, args.from, &spec.from_ms) ||
+        !command_read_time(command, args.to, &spec.before_ms))
+        return;
+    unsigned code = broker_start_run(replica_broker(command->node->replica), q, &spec);
+    if (code == FAILURE_RANGE)
+        command_refuse_range(command, q->subscription->topic, spec.from_ms,
+                             spec.before_ms);
+    else
+        command_answer_start(command, q, &spec, code);
+}
+
+const struct command_info COMMANDS_TOPIC[] = {
+    {"topic", "list", COMMAND_BY_RIGHT, 0, 0, run_topic_list, "topic list"},
+    {"subscription", "list", COMMAND_BY_RIGHT, 0, 2, run_subscription_list,
+     "subscription list [--topic NAME]"},
+    {"subscription", "pause", COMMAND_BY_RIGHT, 1, 1, run_pause_or_resume,
+     "subscription pause NAME"},
+    {"subscription", "resume", COMMAND_BY_RIGHT, 1, 1, run_pause_or_resume,
+     "subscription resume NAME"},
+    {"replay", "start", COMMAND_BY_RIGHT, 0, 12, run_replay_start,
+     "replay start --subscription NAME --from TIME [--to TIME] [--key KEY] [--rate N] "
+     "[--dry-run] [--no-wait]"},
+    {.noun = NULL},
+};

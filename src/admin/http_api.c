@@ -1,0 +1,377 @@
+/* Door: an inquiry goes round between three steps.
+ *
+ *   ask() ──► admit() ──► the core ──► answer() ──► end
+ *              ▲   │                      │
+ *              └───┴─────── rest ◄────────┘
+ *
+ * It rests before the next piece of a response that goes on, so the key is checked again for
+ * each. It also rests when its key is not known: a follower hears of a new key a moment after
+ * its owner does.
+ *
+ * There are no cookies, so a page of another site has nothing to ride on. Its requests are
+ * refused all the same: a browser remembers a key that was once typed into its address line. */
+#include "admin/http_api.h"
+
+#include "admin/embedded.h"
+#include "base/exit_code.h"
+#include "base/json.h"
+#include "base/mem.h"
+#include "base/text.h"
+#include "protocol/http/header.h"
+#include "rpc/admin_request.h"
+
+#include <string.h>
+
+#define API           "/v1/"
+#define WATCH_MS      1000
+#define LOGIN_TRIES   10
+#define LOGIN_REST_MS 50
+#define OVERVIEW      "overview"
+
+static bool
+is(struct slice s, const char *text)
+{
+    return slice_equal(s, slice_from_text(text));
+}
+
+/* Takes the prefix off, if it is there. */
+static bool
+skip(struct slice *s, const char *prefix)
+{
+    if (!slice_begins_with(*s, prefix))
+        return false;
+    *s = slice_of(s->data + strlen(prefix), s->size - strlen(prefix));
+    return true;
+}
+
+/* --- Responses --- */
+
+static void
+put_head(struct http_response *r, unsigned status, const char *media_type)
+{
+    r->status = status;
+    bytes_printf(&r->headers, "Content-Type: %s\r\n", media_type);
+    bytes_put_text(
+        &r->headers,
+        "Cache-Control: no-store\r\n"
+        "Content-Security-Policy: default-src 'none'; script-src 'self'; "
+        "style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; "
+        "form-action 'none'; frame-ancestors 'none'; "
+        "require-trusted-types-for 'script'\r\n"
+        "Cross-Origin-Opener-Policy: same-origin\r\n"
+        "Cross-Origin-Resource-Policy: same-origin\r\n"
+        "Referrer-Policy: no-referrer\r\n"
+        "X-Content-Type-Options: nosniff\r\n");
+    if (status == 401) /* for Basic a browser would open a dialog of its own */
+        bytes_put_text(&r->headers, "WWW-Authenticate: Bearer realm=\"holdfast\"\r\n");
+    if (status == 429 || status == 503)
+        bytes_put_text(&r->headers, "Retry-After: 1\r\n");
+}
+
+/* Always NULL: the exchange is over. */
+static struct inquiry *
+fail(struct http_exchange *x, unsigned status, const char *why)
+{
+    struct json_writer w;
+    put_head(&x->response, status, "application/json");
+    json_write_begin(&w, &x->response.body);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "error", why);
+    json_put_u64(&w, "exit",
+                 status == 401 || status == 403 ? EXIT_DENIED
+                 : status == 503                ? EXIT_NO_LEADER
+                                                : EXIT_USAGE);
+    json_object_end(&w);
+    bytes_put_u8(&x->response.body, '\n');
+    return NULL;
+}
+
+static struct inquiry *
+fail_method(struct http_exchange *x, const char *allowed)
+{
+    bytes_printf(&x->response.headers, "Allow: %s\r\n", allowed);
+    return fail(x, 405,
+                "commands are given with POST; files and streams are read with GET");
+}
+
+static void
+refuse(struct http_exchange *x)
+{
+    unsigned status = x->response.status;
+    (void)fail(x, status,
+               status == 503
+                   ? "this node is stopping or short of memory: ask another one"
+               : status == 413 ? "the request is longer than 1 MiB"
+               : status == 408 ? "the request did not come whole in time"
+                               : "the request is not HTTP that this node understands");
+}
+
+static struct inquiry *
+serve_file(struct http_exchange *x, struct slice name)
+{
+    const struct embedded_file *file = embedded_files();
+    while (file->name != NULL && !is(name, file->name))
+        file++;
+    if (file->name == NULL)
+        return fail(x, 404,
+                    "there is nothing here: the console is at /, and " API
+                    "openapi.json describes the API");
+    if (!is(x->request->method, "GET") && !is(x->request->method, "HEAD"))
+        return fail_method(x, "GET, HEAD");
+    put_head(&x->response, 200, file->media_type);
+    bytes_put_slice(&x->response.body, file->content);
+    return NULL;
+}
+
+/* --- Who asks --- */
+
+/* What a browser says itself goes first: behind a proxy, Host may be another than it knows. */
+static bool
+is_cross_site(const struct http_request *r)
+{
+    struct slice site = http_header(r, "sec-fetch-site");
+    struct slice origin = http_header(r, "origin");
+    if (site.data != NULL)
+        return !is(site, "same-origin") && !is(site, "none");
+    return origin.data != NULL &&
+           !(skip(&origin, "https://") && slice_equal(origin, http_header(r, "host")));
+}
+
+static bool
+read_login(const struct http_request *r, struct access_login *ret_login)
+{
+    struct slice value = http_header(r, "authorization");
+    const uint8_t *blank = value.size == 0 ? NULL : memchr(value.data, ' ', value.size);
+    if (blank == NULL)
+        return false;
+    struct slice scheme = slice_of(value.data, (size_t)(blank - value.data));
+    struct slice token = head_trim(slice_of(blank, value.size - scheme.size));
+    if (head_is_same_word(scheme, "bearer"))
+        return access_login_read(token, ret_login);
+    struct bytes pair = {.is_secret = true};
+    bool is_good = head_is_same_word(scheme, "basic") &&
+                   base64_decode(token, &pair) == ST_OK &&
+                   access_login_read(slice_of(pair.data, pair.size), ret_login);
+    bytes_fini(&pair);
+    return is_good;
+}
+
+/* To the core, if its key is good. Takes it. */
+static struct inquiry *
+admit(struct http_exchange *x, struct inquiry *q)
+{
+    if (access_log_in(x->keys, &q->login, x->now_ms) != NULL)
+        return q;
+    if (q->has_begun) {
+        x->closes = true;
+    } else if (q->text.size <= LIMIT_HTTP_SMALL_BYTES &&
+               q->login_tries++ < LOGIN_TRIES) {
+        x->rests = true;
+        x->rest_ms = LOGIN_REST_MS;
+        return q;
+    } else if (x->keys->may_be_old) {
+        (void)fail(x, 503,
+                   "this node does not know the access key, and has no leader to learn "
+                   "it from");
+    } else {
+        (void)fail(x, 401, ACCESS_LOGIN_REFUSAL);
+    }
+    parcel_free(&q->parcel);
+    return NULL;
+}
+
+/* --- What is asked --- */
+
+static void
+ask_for_events(struct inquiry *q, int64_t after)
+{
+    bytes_clear(&q->text);
+    bytes_printf(&q->text, "{\"request\":{\"cmd\":\"%s\",\"after\":%lld}}", q->stream,
+                 (long long)after);
+}
+
+static void
+set_name(struct inquiry *q, struct slice name)
+{
+    memcpy(q->name, name.data, name.size);
+}
+
+/* False: the response is there. */
+static bool
+read_watch(struct http_exchange *x, struct slice rest, struct inquiry *q)
+{
+    struct slice last = http_header(x->request, "last-event-id");
+    int64_t after = 0;
+    q->form = INQUIRY_WATCH;
+    q->stream = is(rest, "/audit")     ? "audit"
+                : is(rest, "/notices") ? "notices"
+                                       : OVERVIEW;
+    if (rest.size == 0) {
+        set_name(q, slice_from_text("overview show"));
+        bytes_put_text(&q->text, "{}");
+    } else if (strcmp(q->stream, OVERVIEW) == 0) {
+        (void)fail(x, 404, "the streams are watch, watch/audit and watch/notices");
+    } else if (last.size > 0 &&
+               (json_plain_integer(last, &after) != ST_OK || after < 0)) {
+        (void)fail(x, 400, "Last-Event-ID is the number of an event");
+    } else {
+        set_name(q, slice_from_text("admin events"));
+        ask_for_events(q, after);
+    }
+    return x->response.status == 0;
+}
+
+/* "queue/list" is the command "queue list". */
+static bool
+read_name(struct slice path, struct inquiry *q)
+{
+    static const char letters[] = "abcdefghijklmnopqrstuvwxyz-";
+    if (path.size >= sizeof q->name)
+        return false;
+    set_name(q, path);
+    size_t noun = strspn(q->name, letters);
+    if (q->name[noun] != '/')
+        return false;
+    q->name[noun] = ' ';
+    return noun + 1 + strspn(q->name + noun + 1, letters) == path.size;
+}
+
+/* False: the response is there. */
+static bool
+read_command(struct http_exchange *x, struct slice path, struct inquiry *q)
+{
+    struct slice body = x->request->body;
+    q->form = is(path, "control") ? INQUIRY_LINE : INQUIRY_FIELDS;
+    if (q->form == INQUIRY_FIELDS && !read_name(path, q))
+        (void)fail(x, 404,
+                   "a command is at " API "NOUN/VERB: " API
+                   "openapi.json has them all");
+    else if (!utf8_is_valid(body))
+        (void)fail(x, 400, "the request is not UTF-8");
+    else
+        bytes_put_slice(&q->text, body.size > 0 ? body : slice_from_text("{}"));
+    return x->response.status == 0;
+}
+
+static struct inquiry *
+ask(struct http_exchange *x)
+{
+    const struct http_request *r = x->request;
+    struct slice path = r->path;
+    if (!skip(&path, API) || is(path, "openapi.json")) {
+        (void)skip(&path, "/");
+        return serve_file(x, path.size > 0 ? path : slice_from_text("index.html"));
+    }
+    if (is_cross_site(r))
+        return fail(x, 403, "pages of other sites may not use this port");
+    bool is_watch = skip(&path, "watch");
+    const char *method = is_watch ? "GET" : "POST";
+    struct inquiry *q = mem_calloc(1, sizeof *q);
+    q->parcel = (struct parcel){.kind = PARCEL_INQUIRY, .conn = x->conn};
+    q->answer.is_secret = true;
+    if (!read_login(r, &q->login))
+        (void)fail(x, 401, "an access key is wanted, as in: curl --user ID:SECRET");
+    else if (!is(r->method, method))
+        (void)fail_method(x, method);
+    else if (r->query.size > 0) /* a ?dry-run that was ignored would be no dry run */
+        (void)fail(x, 400,
+                   "there are no query parameters: a command's fields are its body, a "
+                   "JSON object");
+    else if (is_watch ? read_watch(x, path, q) : read_command(x, path, q))
+        return admit(x, q);
+    parcel_free(&q->parcel);
+    return NULL;
+}
+
+/* --- What is answered --- */
+
+static void
+put_event(struct bytes *out, const char *name, const struct bytes *json)
+{
+    bytes_printf(out, "event: %s\ndata: ", name);
+    bytes_put(out, json->data, json->size);
+    bytes_put_text(out, "\n\n");
+}
+
+/* A page of the audit log or the notices; the next one is asked for after it. */
+static void
+put_page(struct http_exchange *x, struct inquiry *q)
+{
+    struct json_object page;
+    int64_t after = 0;
+    json_object_init(&page);
+    (void)json_parse(&page, slice_of(q->answer.data, q->answer.size));
+    const struct json_member *events = json_find(&page, "events");
+    const struct json_member *last = json_find(&page, "last");
+    const struct json_member *more = json_find(&page, "more");
+    if (last != NULL && json_plain_integer(last->value, &after) == ST_OK)
+        ask_for_events(q, after);
+    if (more != NULL && more->type == JSON_TRUE)
+        x->rest_ms = 0;
+    if (events == NULL || is(events->value, "[]")) {
+        bytes_put_text(&x->response.body, ":\n\n"); /* a sign of life */
+    } else {
+        bytes_printf(&x->response.body, "id: %lld\n", (long long)after);
+        put_event(&x->response.body, q->stream, &q->answer);
+    }
+    json_object_fini(&page);
+}
+
+/* Takes it. */
+static struct inquiry *
+answer(struct http_exchange *x, struct inquiry *q)
+{
+    struct http_response *r = &x->response;
+    bool is_events = q->form == INQUIRY_WATCH && (q->has_more || q->has_begun);
+    bool is_lines = q->form == INQUIRY_LINE && q->status == 200;
+    r->body.is_secret = true;
+    x->rests = true;
+    x->rest_ms = is_events ? WATCH_MS : 0;
+    if (!q->has_begun)
+        put_head(r, is_events ? 200 : q->status,
+                 is_events  ? "text/event-stream"
+                 : is_lines ? "application/octet-stream"
+                            : "application/json");
+    if (!is_events) {
+        bytes_put(&r->body, q->answer.data, q->answer.size);
+        bytes_put_text(&r->body, is_lines ? "" : "\n");
+        x->is_chunked = is_lines;
+    } else if (q->status != 200 || strcmp(q->stream, OVERVIEW) == 0) {
+        put_event(&r->body, q->status == 200 ? OVERVIEW : "failure", &q->answer);
+    } else {
+        put_page(x, q);
+    }
+    bytes_fini(&q->answer);
+    q->answer.is_secret = q->has_begun = true;
+    q->status = 0;
+    if (q->has_more)
+        return q;
+    parcel_free(&q->parcel);
+    return NULL;
+}
+
+static struct inquiry *
+step(struct http_exchange *x, struct inquiry *q)
+{
+    if (q == NULL)
+        return ask(x);
+    return q->status == 0 ? admit(x, q) : answer(x, q);
+}
+
+static bool
+is_for(const struct http_request *r)
+{
+    (void)r;
+    return true;
+}
+
+const struct http_door *
+admin_door(void)
+{
+    static const struct http_door door = {.name = "admin",
+                                          .max_body_bytes = LIMIT_CONTROL_LINE_BYTES,
+                                          .is_for = is_for,
+                                          .step = step,
+                                          .refuse = refuse};
+    return &door;
+}

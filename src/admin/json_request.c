@@ -1,0 +1,258 @@
+/* Remote: a field that is not understood is refused, never ignored: a replay whose "to" or
+ * "dry-run" is misspelt must not start. */
+#include "admin/json_request.h"
+
+#include "admin/args.h"
+#include "admin/command.h"
+#include "admin/dispatch.h"
+#include "base/mem.h"
+#include "base/text.h"
+
+#include <string.h>
+
+#define NAME_SHOWN_BYTES 40
+
+/* --- From a request to words --- */
+
+/* Takes the bytes. False: they can be no word, or there are too many. */
+static bool
+add_word(struct command *command, struct bytes *word)
+{
+    bytes_put_u8(word, 0);
+    if (command->argc == CONTROL_ARGS_MAX ||
+        strlen((const char *)word->data) != word->size - 1 ||
+        !utf8_is_valid(slice_of(word->data, word->size))) {
+        bytes_fini(word);
+        return false;
+    }
+    command->argv[command->argc++] = (char *)word->data;
+    return true;
+}
+
+static bool
+add_value(struct command *command, const struct json_member *m, bool is_setting)
+{
+    struct bytes word = {0};
+    if (m->type != JSON_STRING && m->type != JSON_NUMBER)
+        return false;
+    if (is_setting) {
+        bytes_put_slice(&word, m->key);
+        bytes_put_u8(&word, '=');
+    }
+    json_unescape_loosely(m->value, &word);
+    return add_word(command, &word);
+}
+
+static bool
+is_named(const struct json_member *m, const char *name)
+{
+    return slice_equal(m->key, slice_from_text(name));
+}
+
+static bool
+add_option(struct command *command, const struct json_member *m)
+{
+    struct bytes word = {0};
+    bool is_flag = m->type == JSON_TRUE || m->type == JSON_FALSE;
+    /* cluster add reads that one itself. */
+    if (!command_is_option(m->key, !is_flag) && !(is_flag && is_named(m, "stand-by")))
+        return false;
+    if (m->type == JSON_FALSE)
+        return true;
+    bytes_put_text(&word, "--");
+    bytes_put_slice(&word, m->key);
+    return add_word(command, &word) && (is_flag || add_value(command, m, false));
+}
+
+static bool
+add_settings(struct command *command, const struct json_member *m)
+{
+    struct json_object o;
+    json_object_init(&o);
+    bool is_good = m->type == JSON_OBJECT && json_parse(&o, m->value) == JSON_IS_OBJECT;
+    for (size_t i = 0; is_good && i < o.count; i++)
+        is_good = add_value(command, &o.members[i], true);
+    json_object_fini(&o);
+    return is_good;
+}
+
+static bool
+add_noun_and_verb(struct command *command, const struct json_member *cmd)
+{
+    struct bytes verb = {0};
+    char *blank = cmd != NULL && add_value(command, cmd, false)
+                      ? strchr(command->argv[0], ' ')
+                      : NULL;
+    if (blank == NULL)
+        return false;
+    *blank = '\0';
+    bytes_put_text(&verb, blank + 1);
+    return add_word(command, &verb);
+}
+
+/* The fields that are words of a command, in the order in which these stand. */
+static const char *const WORDS[] = {"name", "id",      "role",   "format_version",
+                                    "file", "request", "address"};
+
+static bool
+is_word(const struct json_member *m)
+{
+    for (size_t i = 0; i < sizeof WORDS / sizeof WORDS[0]; i++)
+        if (is_named(m, WORDS[i]))
+            return true;
+    return false;
+}
+
+/* A word must not pass for an option. */
+static bool
+add_word_field(struct command *command, const struct json_member *m)
+{
+    if (command->argc != (is_named(m, "address") ? 3 : 2))
+        return false;
+    if (is_named(m, "request") && m->type == JSON_OBJECT) {
+        struct bytes word = {0};
+        bytes_put_slice(&word, m->value);
+        return add_word(command, &word);
+    }
+    return add_value(command, m, false) &&
+           strncmp(command->argv[command->argc - 1], "--", 2) != 0;
+}
+
+/* The first field that is wrong, or NULL. is_wss: it has those of a request there too. */
+static const struct json_member *
+add_fields(struct command *command, const struct json_object *o, bool is_wss)
+{
+    for (size_t i = 0; i < sizeof WORDS / sizeof WORDS[0]; i++) {
+        const struct json_member *word = json_find(o, WORDS[i]);
+        if (word != NULL && !add_word_field(command, word))
+            return word;
+    }
+    for (const struct json_member *m = o->members; m < o->members + o->count; m++) {
+        if (is_word(m) || (is_wss && (is_named(m, "cmd") || is_named(m, "context"))))
+            continue;
+        if (is_wss && is_named(m, "text") &&
+            (m->type == JSON_TRUE || m->type == JSON_FALSE))
+            command->wants_text = m->type == JSON_TRUE;
+        else if (!(is_named(m, "settings") ? add_settings : add_option)(command, m))
+            return m;
+    }
+    return NULL;
+}
+
+/* False: the command has failed and is gone. */
+static bool
+read_fields(struct command *command, const struct json_object *o, bool is_wss)
+{
+    const struct json_member *wrong = add_fields(command, o, is_wss);
+    if (wrong != NULL)
+        command_fail(command, EXIT_USAGE,
+                     "the field '%.*s' is unknown, or cannot have this value",
+                     wrong->key.size < NAME_SHOWN_BYTES ? (int)wrong->key.size
+                                                        : NAME_SHOWN_BYTES,
+                     (const char *)wrong->key.data);
+    return wrong == NULL;
+}
+
+bool
+remote_read(struct command *command, struct slice request)
+{
+    struct json_object o;
+    json_object_init(&o);
+    bool is_known = json_parse(&o, request) == JSON_IS_OBJECT &&
+                    add_noun_and_verb(command, json_find(&o, "cmd")) &&
+                    command_place(command) == COMMAND_BY_RIGHT;
+    if (!is_known)
+        command_fail_code(command, FAILURE_COMMAND);
+    bool is_good = is_known && read_fields(command, &o, true);
+    json_object_fini(&o);
+    return is_good;
+}
+
+bool
+remote_read_fields(struct command *command, const char *name, struct slice fields)
+{
+    const struct json_member cmd = {.value = slice_from_text(name),
+                                    .type = JSON_STRING};
+    struct json_object o;
+    bool is_good = false;
+    json_object_init(&o);
+    if (!add_noun_and_verb(command, &cmd) || !command_exists(command))
+        command_fail(command, EXIT_NOT_FOUND, "there is no command '%s'", name);
+    else if (strcmp(command->argv[0], "backup") == 0)
+        command_fail(
+            command, EXIT_USAGE,
+            "a backup is no JSON: take it with holdfastctl --url, or at /v1/control");
+    else if (json_parse(&o, fields) != JSON_IS_OBJECT)
+        command_fail(command, EXIT_USAGE,
+                     "a JSON object is wanted, with each field once");
+    else
+        is_good = read_fields(command, &o, false);
+    json_object_fini(&o);
+    return is_good;
+}
+
+/* --- The answer --- */
+
+unsigned
+remote_code(const struct command *command)
+{
+    static const uint16_t codes[] = {
+        [EXIT_DONE] = 0,
+        [EXIT_FAILED] = FAILURE_UNKNOWN,
+        [EXIT_USAGE] = FAILURE_ARGUMENT,
+        [EXIT_NO_LEADER] = FAILURE_UNKNOWN,
+        [EXIT_NOT_FOUND] = FAILURE_GONE,
+        [EXIT_EXISTS] = FAILURE_NAME_TAKEN,
+        [EXIT_REFUSED] = FAILURE_NOT_NOW,
+        [EXIT_DENIED] = FAILURE_DENIED,
+    };
+    return command->code != 0 ? command->code : codes[command->exit];
+}
+
+struct asked {
+    struct request *request;
+    remote_send_cb *send_cb;
+};
+
+/* A refusal has changed nothing. Where that is not known, the connection ends without a
+ * reply, as it does for every request that a failover cuts short. */
+static void
+done_cb(void *ctx, struct command *command)
+{
+    struct asked *asked = ctx;
+    struct request *r = asked->request;
+    struct admin_remote *remote = &r->admin->remote;
+    struct parcel *parcel = &r->parcel;
+    r->reply.code = (uint16_t)remote_code(command);
+    r->reply.shape = REPLY_RESULT;
+    remote->result = blob_copy(command_json(command));
+    if (r->reply.code != 0 || command->wants_text)
+        remote->text = blob_copy(slice_of(command->text.data, command->text.size));
+    if (r->reply.code == FAILURE_UNKNOWN) {
+        parcel = mem_calloc(1, sizeof *parcel);
+        parcel->conn = r->parcel.conn;
+        parcel->origin = r->parcel.origin;
+        parcel->kind = PARCEL_CLOSE;
+        parcel_free(&r->parcel);
+    }
+    asked->send_cb(command->node, parcel);
+    mem_free(asked);
+}
+
+bool
+remote_take(struct node *n, struct parcel *parcel, remote_send_cb *send_cb)
+{
+    struct request *r = CONTAINER_OF(parcel, struct request, parcel);
+    if (parcel->kind != PARCEL_ADMIN || r->admin->remote.caller == NULL ||
+        r->admin->remote.result != NULL)
+        return false;
+    struct asked *asked = mem_alloc(sizeof *asked);
+    *asked = (struct asked){r, send_cb};
+    struct command *command = command_new(n, done_cb, asked);
+    command->caller = r->admin->remote.caller;
+    command->actor = r->admin->remote.actor;
+    command->own_queue = r->admin->remote.queue;
+    if (remote_read(command, blob_slice(r->admin->remote.request)))
+        errands_run(control_errands(n->control), command);
+    return true;
+}

@@ -1,0 +1,255 @@
+/* Folder: archive/files.h by system calls. */
+#include "archive/disk/dir.h"
+
+#include "base/log.h"
+#include "queue/topic.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+/* Each stretch of a file starts on its way to the disk when it is full, so that a sync
+ * finds little to do, and the log's syncs wait for little. The stretches before it
+ * leave the page cache: they are seldom read, and their pages serve the next writes. */
+#define WRITE_BACK_BYTES (2u << 20)
+/* From here on the page cache costs more processor time than waiting for the disk does. */
+#define DIRECT_BYTES     (128u << 10)
+
+struct path {
+    char text[PATH_MAX];
+};
+
+/* Of the folder itself when name is NULL. */
+static const char *
+path_of(struct path *path, const char *data_dir, const struct segment_name *name)
+{
+    char file[SEGMENT_FILE_BYTES] = "";
+    if (name != NULL)
+        segment_name_format(*name, file);
+    (void)snprintf(path->text, sizeof path->text, "%s/archive/%s", data_dir, file);
+    return path->text;
+}
+
+/* Ends an operation: closes fd unless it is negative, and says what errno says. */
+static enum status
+finish(int fd, bool is_done, const char *doing, const char *path)
+{
+    int error = errno;
+    if (fd >= 0)
+        (void)close(fd);
+    if (is_done)
+        return ST_OK;
+    log_limited(LOG_ERROR, "archive.failed", "doing=%s file=%s what=%s", doing,
+                log_quote(path), log_quote(strerror(error)));
+    return error == ENOSPC || error == EDQUOT ? ST_FULL : ST_IO;
+}
+
+/* Neither through a link, nor waiting for the other end of a pipe. */
+static int
+open_file(const char *path, int flags)
+{
+    return open(path, flags | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600);
+}
+
+static void
+list_files(void *ctx,
+           void (*found_cb)(void *ctx, struct segment_name name),
+           void *found_ctx)
+{
+    struct path path;
+    struct segment_name name;
+    const struct dirent *entry;
+    DIR *dir = opendir(path_of(&path, ctx, NULL));
+    if (dir == NULL) {
+        (void)finish(-1, errno == ENOENT, "list", path.text);
+        return;
+    }
+    while ((entry = readdir(dir)) != NULL)
+        if (segment_name_parse(entry->d_name, &name))
+            found_cb(found_ctx, name);
+    (void)closedir(dir);
+}
+
+static uint64_t
+size_of(void *ctx, struct segment_name name)
+{
+    struct path path;
+    struct stat s;
+    bool is_file = lstat(path_of(&path, ctx, &name), &s) == 0 && S_ISREG(s.st_mode);
+    return is_file ? (uint64_t)s.st_size : 0;
+}
+
+static enum status
+read_file(void *ctx,
+          struct segment_name name,
+          uint32_t offset,
+          uint32_t size_bytes,
+          uint8_t *out)
+{
+    struct path path;
+    size_t done = 0;
+    int fd = open_file(path_of(&path, ctx, &name), O_RDONLY);
+    if (fd < 0 && errno == ENOENT)
+        return ST_NOTFOUND;
+    ssize_t n = fd < 0 ? -1 : 1;
+    while (n > 0 && done < size_bytes) {
+        n = pread(fd, out + done, size_bytes - done, (off_t)(offset + done));
+        done += n > 0 ? (size_t)n : 0;
+    }
+    enum status st = finish(fd, n >= 0, "read", path.text);
+    return n == 0 ? ST_NOTFOUND : st;
+}
+
+/* XFS keeps as much room again past the end of a file that grows, for minutes, unless it is told
+ * where the end is. The archives would be dropped for that room. */
+static bool
+free_beyond_end(int fd)
+{
+    struct stat s;
+    return fstat(fd, &s) == 0 &&
+           (s.st_blocks * S_BLKSIZE < s.st_size + (off_t)WRITE_BACK_BYTES ||
+            ftruncate(fd, s.st_size) == 0);
+}
+
+/* Gives how many bytes it has written; errno says why not all. */
+static size_t
+write_all(int fd, struct slice bytes, size_t offset)
+{
+    size_t done = 0;
+    while (done < bytes.size) {
+        ssize_t n =
+            pwrite(fd, bytes.data + done, bytes.size - done, (off_t)(offset + done));
+        if (n <= 0)
+            break;
+        done += (size_t)n;
+    }
+    return done;
+}
+
+/* The start of a long write, up to the end of its last whole page; the pages go past the page
+ * cache. Gives how many bytes that were: fewer where the file system will not. */
+static size_t
+write_pages(int fd, struct slice bytes, size_t offset)
+{
+    size_t head = -offset % ARCHIVE_PAGE_BYTES;
+    if (bytes.size < DIRECT_BYTES ||
+        ((uintptr_t)bytes.data - offset) % ARCHIVE_PAGE_BYTES != 0)
+        return 0;
+    size_t done = write_all(fd, slice_of(bytes.data, head), offset);
+    if (done < head || fcntl(fd, F_SETFL, O_DIRECT) != 0)
+        return done;
+    size_t size = (bytes.size - head) / ARCHIVE_PAGE_BYTES * ARCHIVE_PAGE_BYTES;
+    done += write_all(fd, slice_of(bytes.data + head, size), offset + head);
+    (void)fcntl(fd, F_SETFL, 0);
+    return done;
+}
+
+static enum status
+write_file(void *ctx, struct segment_name name, uint32_t offset, struct slice bytes)
+{
+    struct path path;
+    struct path folder;
+    size_t done = 0;
+    int fd = open_file(path_of(&path, ctx, &name), O_WRONLY | O_CREAT);
+    if (fd < 0 && errno == ENOENT && mkdir(path_of(&folder, ctx, NULL), 0700) == 0)
+        fd = open_file(path.text, O_WRONLY | O_CREAT);
+    bool is_cached = true;
+    if (fd >= 0) {
+        done = write_pages(fd, bytes, offset);
+        is_cached = done < ARCHIVE_PAGE_BYTES;
+        done += write_all(fd, slice_of(bytes.data + done, bytes.size - done),
+                          offset + done);
+    }
+    size_t full = (offset + done) / WRITE_BACK_BYTES * WRITE_BACK_BYTES;
+    if (done == bytes.size && full > offset && is_cached) {
+        (void)sync_file_range(fd, 0, (off_t)full, SYNC_FILE_RANGE_WRITE);
+        if (full > WRITE_BACK_BYTES)
+            (void)posix_fadvise(fd, 0, (off_t)(full - WRITE_BACK_BYTES),
+                                POSIX_FADV_DONTNEED);
+    }
+    if (done == bytes.size && offset + done >= ARCHIVE_SEGMENT_BYTES)
+        (void)free_beyond_end(fd);
+    return finish(fd, done == bytes.size, "write", path.text);
+}
+
+static enum status
+cut_file(void *ctx, struct segment_name name, uint32_t size_bytes)
+{
+    struct path path;
+    (void)path_of(&path, ctx, &name);
+    if (size_bytes == 0)
+        return finish(-1, unlink(path.text) == 0 || errno == ENOENT, "remove",
+                      path.text);
+    int fd = open_file(path.text, O_WRONLY);
+    return finish(fd, fd >= 0 && ftruncate(fd, size_bytes) == 0, "cut", path.text);
+}
+
+static enum status
+sync_file(void *ctx, struct segment_name name)
+{
+    struct path path;
+    int fd = open_file(path_of(&path, ctx, &name), O_RDONLY);
+    bool is_done = fd >= 0 && fdatasync(fd) == 0;
+    /* Also after a failure: else pages that were not written would be read as good. */
+    if (fd >= 0)
+        (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+    return finish(fd, is_done, "sync", path.text);
+}
+
+static enum status
+sync_directory(const char *path)
+{
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return finish(fd, fd >= 0 ? fsync(fd) == 0 : errno == ENOENT, "sync", path);
+}
+
+static enum status
+sync_names(void *ctx)
+{
+    struct path path;
+    enum status st = sync_directory(path_of(&path, ctx, NULL));
+    return st == ST_OK ? sync_directory(ctx) : st;
+}
+
+/* The folder may be a file system of its own. */
+static struct archive_room
+room_of(void *ctx)
+{
+    struct path path;
+    struct statvfs s;
+    if (statvfs(path_of(&path, ctx, NULL), &s) != 0 && statvfs(ctx, &s) != 0)
+        return (struct archive_room){0, 0};
+    return (struct archive_room){
+        .total_bytes = (uint64_t)s.f_blocks * s.f_frsize,
+        .free_bytes = (uint64_t)(geteuid() == 0 ? s.f_bfree : s.f_bavail) * s.f_frsize,
+    };
+}
+
+struct archive_files
+archive_folder(const char *data_dir)
+{
+    return (struct archive_files){
+        .list = list_files,
+        .size = size_of,
+        .read = read_file,
+        .write = write_file,
+        .cut = cut_file,
+        .sync = sync_file,
+        .sync_names = sync_names,
+        .room = room_of,
+        .ctx = (void *)(uintptr_t)data_dir,
+    };
+}
+
+bool
+archive_folder_exists(const char *data_dir)
+{
+    struct path path;
+    return access(path_of(&path, data_dir, NULL), F_OK) == 0;
+}

@@ -1,0 +1,114 @@
+/* Keeper: its jobs and its steps. */
+#include "archive/store.h"
+
+#include "archive/internal.h"
+#include "base/mem.h"
+
+struct keeper *
+keeper_new(const struct archive_files *files, const struct keeper_callbacks *callbacks)
+{
+    struct keeper *k = mem_calloc(1, sizeof *k);
+    k->files = *files;
+    k->callbacks = *callbacks;
+    list_init(&k->unsynced);
+    list_init(&k->syncing);
+    list_init(&k->retries);
+    list_init(&k->suspects);
+    list_init(&k->to_fetch);
+    list_init(&k->tried);
+    segments_init(k);
+    return k;
+}
+
+void
+keeper_free(struct keeper *k)
+{
+    if (k == NULL)
+        return;
+    while (k->segments.count > 0)
+        segment_free(k, segment_of(tree_first(&k->segments)));
+    write_fini(k);
+    mem_free(k);
+}
+
+static void
+name_lost(const struct keeper *k, struct archive_status *status)
+{
+    const struct tree_node *node = tree_first(&k->segments);
+    for (size_t n = 0; n < status->report.lost && n < ARCHIVE_LOST_NAMES;
+         node = tree_next(node))
+        if (segment_of(node)->state == SEGMENT_LOST)
+            status->lost[n++] = segment_of(node)->listed.name;
+}
+
+static void
+look(struct keeper *k, const struct archive_view *view, struct archive_status *status)
+{
+    if (view->is_current && !k->view.is_current)
+        segments_prune(k);
+    k->view = *view;
+    room_look(k);
+    *status = k->status;
+    status->report.room_bytes = room_for_archives(k);
+    status->report.suspect = k->counts[SEGMENT_SUSPECT];
+    status->report.missing = k->counts[SEGMENT_MISSING];
+    status->report.lost = k->counts[SEGMENT_LOST];
+    status->is_failing = k->owed_count > 0;
+    name_lost(k, status);
+}
+
+static void
+doubt(struct keeper *k, struct segment_name name)
+{
+    struct kept_segment *s = segment_find(k, name);
+    if (s != NULL && s->end > 0)
+        segment_doubt(k, s, s->end);
+}
+
+void
+keeper_handle(struct keeper *k, struct archive_job *job, uint64_t now_ms)
+{
+    k->now_ms = now_ms;
+    switch (job->kind) {
+    case ARCHIVE_WRITE:
+        write_entries(k, job->write.entries, job->write.count);
+        break;
+    case ARCHIVE_LIST:
+        segments_list(k, &job->listing);
+        break;
+    case ARCHIVE_SYNC:
+        write_begin_sync(k, job);
+        return;
+    case ARCHIVE_READ:
+        job->bytes = check_and_read(k, &job->read);
+        break;
+    case ARCHIVE_DOUBT:
+        doubt(k, job->doubted);
+        break;
+    case ARCHIVE_LOOK:
+        look(k, &job->look.view, &job->look.status);
+        break;
+    case ARCHIVE_RECEIVE:
+        fetch_receive(k, job->peer, blob_slice(job->bytes));
+        break;
+    case ARCHIVE_SEND:
+        break;
+    }
+    k->callbacks.give_cb(k->callbacks.ctx, job);
+}
+
+uint64_t
+keeper_step(struct keeper *k, uint64_t now_ms)
+{
+    static uint64_t (*const steps[])(struct keeper * k) = {
+        room_step, write_retry_step, write_sync_step, fetch_step, check_step};
+    uint64_t next_ms = KEEPER_NEVER;
+    k->now_ms = now_ms;
+    /* The most urgent first: one that has more to do now keeps the others waiting. */
+    for (size_t i = 0; i < sizeof steps / sizeof steps[0] && next_ms > now_ms; i++) {
+        uint64_t at_ms = steps[i](k);
+        if (at_ms < next_ms)
+            next_ms = at_ms;
+    }
+    return next_ms;
+}

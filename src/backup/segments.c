@@ -1,0 +1,181 @@
+/* Backup: the segments of archives in it (admin/commands/backup_archive.h), checked against the
+ * catalogue of its state, and copied into a new data directory. */
+#include "archive/disk/dir.h"
+#include "archive/listing.h"
+#include "backup/archive_format.h"
+#include "backup/load.h"
+#include "base/crc32c.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct carried {
+    struct segment_name name; /* first, to be searched by */
+    uint64_t offset;          /* of its bytes in the backup */
+};
+
+struct reading {
+    struct loaded *loaded;
+    FILE *file;
+    struct bytes bytes; /* what was read last */
+    struct segment_name last;
+    char why[BACKUP_WHY_BYTES];
+};
+
+static const char *
+read_next(struct reading *r, size_t size)
+{
+    r->loaded->file_bytes += r->bytes.size;
+    bytes_clear(&r->bytes);
+    r->bytes.size = fread(bytes_extend(&r->bytes, size), 1, size, r->file);
+    if (r->bytes.size == size)
+        return NULL;
+    return ferror(r->file) ? strerror(errno) : "the file ends here: it is incomplete";
+}
+
+/* The file may have grown between the snapshot and its copy, or be newer altogether. */
+static const char *
+take_segment(struct reading *r, const struct listed_segment *s)
+{
+    struct loaded *l = r->loaded;
+    const struct queue *q = state_queue(l->state, s->name.topic);
+    const struct archive_segment *wanted =
+        q == NULL || q->topic == NULL ? NULL
+                                      : topic_segment_at(q->topic, s->name.position);
+    char file[SEGMENT_FILE_BYTES];
+    if (segment_name_compare(r->last, s->name) >= 0)
+        return "the segments are out of order";
+    r->last = s->name;
+    if (crc32c(0, r->bytes.data, s->size_bytes) != s->crc) {
+        segment_name_format(s->name, file);
+        (void)snprintf(
+            r->why, sizeof r->why,
+            "the segment %s is damaged, here or on the node (archive verify)", file);
+        return r->why;
+    }
+    if (wanted == NULL)
+        return NULL;
+    if (wanted->start.position != s->name.position ||
+        wanted->size_bytes > s->size_bytes ||
+        crc32c(0, r->bytes.data, wanted->size_bytes) != wanted->crc)
+        return "this segment is not of the state before it";
+    bytes_put(&l->carried, &(struct carried){s->name, l->file_bytes},
+              sizeof(struct carried));
+    return NULL;
+}
+
+/* What is wrong at loaded->file_bytes, or NULL. */
+static const char *
+read_all(struct reading *r, bool is_required)
+{
+    uint32_t count = 0;
+    const char *why = read_next(r, BACKUP_ARCHIVE_HEAD_BYTES);
+    if (r->bytes.size == 0 && feof(r->file))
+        return is_required ? why : NULL;
+    if (why != NULL || !backup_archive_head_get(r->bytes.data, &count))
+        return "something follows the end that is no archive";
+    for (; count > 0; count--) {
+        struct listed_segment s;
+        if ((why = read_next(r, BACKUP_SEGMENT_HEAD_BYTES)) != NULL)
+            return why;
+        if (!backup_segment_head_get(r->bytes.data, &s))
+            return "the head of a segment is damaged";
+        if ((why = read_next(r, s.size_bytes)) != NULL ||
+            (s.name.topic != 0 && (why = take_segment(r, &s)) != NULL))
+            return why;
+    }
+    return read_next(r, 1) == NULL ? "something follows the last segment" : NULL;
+}
+
+int
+backup_read_segments(const struct backup_options *o, struct loaded *l)
+{
+    struct reading r = {.loaded = l, .file = l->file};
+    /* holdfastctl has a backup cut before it appends the archives. */
+    const char *why = read_all(&r, l->info.has_archives && o->to == NULL);
+    bytes_fini(&r.bytes);
+    return why == NULL
+               ? EXIT_DONE
+               : backup_fail(o, EXIT_FAILED, "%s: at offset %llu: %s", backup_name(o),
+                             (unsigned long long)l->file_bytes, why);
+}
+
+static int
+compare_cb(const void *a, const void *b)
+{
+    return segment_name_compare(*(const struct segment_name *)a,
+                                *(const struct segment_name *)b);
+}
+
+static const struct carried *
+find(const struct loaded *l, const struct queue *q, uint32_t index)
+{
+    const struct segment_name name = {q->number,
+                                      q->topic->segments[index].start.position};
+    size_t count = l->carried.size / sizeof(struct carried);
+    return count == 0 ? NULL
+                      : bsearch(&name, l->carried.data, count, sizeof(struct carried),
+                                compare_cb);
+}
+
+/* An archive has no gaps: it begins after the newest segment that is not there. */
+static uint32_t
+first_carried(const struct loaded *l, const struct queue *q)
+{
+    uint32_t first = q->topic->count;
+    while (first > 0 && find(l, q, first - 1) != NULL)
+        first--;
+    return first;
+}
+
+uint64_t
+backup_archive_bytes(const struct loaded *l, const struct queue *q)
+{
+    const struct topic *t = q->topic;
+    uint32_t first = first_carried(l, q);
+    return first == t->count ? 0 : t->end.position - t->segments[first].start.position;
+}
+
+static enum status
+copy(const struct loaded *l,
+     const struct queue *q,
+     uint32_t index,
+     const struct archive_files *files)
+{
+    const struct listed_segment s = archive_listed(q, &q->topic->segments[index]);
+    struct blob *bytes = blob_new(s.size_bytes);
+    enum status st = ST_CORRUPT;
+    if (fseeko(l->file, (off_t)find(l, q, index)->offset, SEEK_SET) == 0 &&
+        fread(bytes->data, s.size_bytes, 1, l->file) == 1 &&
+        crc32c(0, bytes->data, s.size_bytes) == s.crc)
+        st = files->write(files->ctx, s.name, 0, blob_slice(bytes));
+    blob_put(bytes);
+    return st == ST_OK ? files->sync(files->ctx, s.name) : st;
+}
+
+int
+backup_restore_segments(const struct backup_options *o, struct loaded *l)
+{
+    const struct archive_files files = archive_folder(o->config->data_dir);
+    enum status st = ST_OK;
+    LIST_FOREACH (node, &l->state->queues) {
+        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        if (q->topic == NULL)
+            continue;
+        uint32_t lacking = first_carried(l, q);
+        if (lacking > 0)
+            topic_trim(l->state, q, lacking);
+        for (uint32_t i = 0; i < q->topic->count && st == ST_OK; i++)
+            st = copy(l, q, i, &files);
+    }
+    if (st == ST_OK)
+        st = files.sync_names(files.ctx);
+    if (st == ST_CORRUPT)
+        return backup_fail(o, EXIT_FAILED,
+                           "%s: its archives cannot be read a second time",
+                           backup_name(o));
+    return st == ST_OK ? EXIT_DONE
+                       : backup_fail(o, EXIT_FAILED, "%s/archive: %s",
+                                     o->config->data_dir, status_name(st));
+}

@@ -1,0 +1,119 @@
+/* Rights: a login that is no key's goes on to the queue's passwords, so a wrong secret is
+ * slowed and answered like a wrong password. */
+#include "broker/authz.h"
+
+#include "base/mem.h"
+#include "broker/access.h"
+#include "broker/internal.h"
+
+#include <string.h>
+
+/* NULL: there is no key of that id and secret. */
+static const struct record_access *
+find_key(const struct broker *b, const struct login_fields *login)
+{
+    const struct kept_access *kept =
+        access_find(b->state, slice_of(login->username, login->username_size));
+    struct slice secret = slice_of(login->password, login->password_size);
+    if (kept == NULL)
+        return NULL;
+    const struct record_access *key = &kept->fields;
+    bool is_good = access_is_same_secret(key->secrets[0], secret) ||
+                   (key->until_ms > b->clock.time_ms &&
+                    access_is_same_secret(key->secrets[1], secret));
+    return is_good ? key : NULL;
+}
+
+bool
+rights_take_key(const struct broker *b,
+                struct client *c,
+                const struct login_fields *login)
+{
+    if (login->role != ROLE_ADMIN || find_key(b, login) == NULL)
+        return false;
+    c->key_login = mem_alloc(sizeof *login);
+    *c->key_login = *login;
+    return true;
+}
+
+void
+rights_of(const struct broker *b, const struct client *c, struct access_key *ret_key)
+{
+    *ret_key = (struct access_key){.rule_count = 0};
+    if (c->key_login == NULL) {
+        struct access_rule *rule = &ret_key->rules[ret_key->rule_count++];
+        rule->rights = ACCESS_PUBLISH | ACCESS_INSPECT | ACCESS_MANAGE;
+        rule->pattern_size = (uint8_t)strlen(c->part->queue->name);
+        memcpy(rule->pattern, c->part->queue->name, rule->pattern_size);
+        return;
+    }
+    const struct record_access *key = find_key(b, c->key_login);
+    if (key != NULL)
+        access_fill_key(ret_key,
+                        &(struct record_access){.id = key->id, .rules = key->rules});
+}
+
+uint64_t
+rights_mark(const struct login_secret *login)
+{
+    return get_u64(login->salt) | 1;
+}
+
+void
+rights_actor(const struct client *c, struct actor *ret_actor)
+{
+    const struct login_fields *key = c->key_login;
+    const struct login_secret *own = &c->part->queue->logins[ROLE_ADMIN];
+    if (key != NULL)
+        actor_set(ret_actor, ACTOR_KEY, VIA_WSS,
+                  slice_of(key->username, key->username_size));
+    else
+        actor_set(ret_actor, ACTOR_LOGIN, VIA_WSS,
+                  slice_of(own->username, own->username_size));
+}
+
+uint8_t
+rights_needed_for(enum admin_command command)
+{
+    switch (command) {
+    case ADMIN_GETLIVESTATS:
+    case ADMIN_GETSTATS:
+    case ADMIN_GETUSAGE:
+    case ADMIN_GETCFG:
+    case ADMIN_AUDIT:
+    case ADMIN_NOTICES:
+    case ADMIN_REMOTE: /* each asks for more */
+        return ACCESS_TO_SEE;
+    case ADMIN_GETMSGS:
+    case ADMIN_GETMSG:
+    case ADMIN_GETDLQMSGS:
+    case ADMIN_GETDLQMSG:
+    case ADMIN_HISTORY:
+        return ACCESS_TO_READ;
+    case ADMIN_ADDMSG:
+        return ACCESS_PUBLISH;
+    case ADMIN_SETCFG:
+        return ACCESS_TO_SET;
+    case ADMIN_DELMSG:
+    case ADMIN_MOVETODLQ:
+    case ADMIN_DELDLQMSG:
+    case ADMIN_REDRIVE:
+    case ADMIN_PURGE:
+        break;
+    }
+    return ACCESS_MANAGE;
+}
+
+bool
+rights_allow(const struct broker *b, const struct client *c, enum admin_command command)
+{
+    const struct queue *q = c->part->queue;
+    struct access_verdict verdict;
+    struct access_key key;
+    if (c->key_login == NULL)
+        return true;
+    rights_of(b, c, &key);
+    return access_judge(&key, slice_from_text(q->name), rights_needed_for(command),
+                        &verdict) &&
+           !access_denies(b->state, q, &verdict);
+}

@@ -1,0 +1,34 @@
+/* Rights of administrators. One who has logged in with an access key has the key's rights,
+ * for as long as that secret is good: it is looked at anew for each request. A queue's
+ * own login may publish, inspect and manage there, and nowhere else. */
+#ifndef HF_BROKER_AUTHZ_H
+#define HF_BROKER_AUTHZ_H
+
+#include "rpc/access.h"
+#include "rpc/rpc.h"
+
+struct broker;
+struct client;
+struct login_secret;
+
+/* Whether a login is an administrator's with the id and a secret of an access key; the
+ * client then keeps both. */
+bool rights_take_key(const struct broker *b,
+                     struct client *c,
+                     const struct login_fields *login);
+/* What the client may do now, as a key without secrets. That of a queue's login has no
+ * id. */
+void
+rights_of(const struct broker *b, const struct client *c, struct access_key *ret_key);
+/* Tells a login from the one before and after it; never 0. */
+uint64_t rights_mark(const struct login_secret *login);
+/* Who it is, for the audit log. */
+void rights_actor(const struct client *c, struct actor *ret_actor);
+/* One of them is enough. */
+uint8_t rights_needed_for(enum admin_command command);
+/* Whether it may give this command to its own queue. */
+bool rights_allow(const struct broker *b,
+                  const struct client *c,
+                  enum admin_command command);
+
+#endif

@@ -1,0 +1,486 @@
+/* Link: the rules are those of holdfast-protocol(7), "Silence" and "Failover".
+ *
+ * A login alone ends neither an outage nor the growth of the pauses: a node that lets
+ * everybody in and serves nobody must not be stormed, and must be given up in time. */
+#include "client/connection.h"
+
+#include "base/now.h"
+#include "client/connect.h"
+#include "client/wsclient.h"
+#include "rpc/error.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <limits.h>
+#include <poll.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#define PAUSE_FIRST_MS  100
+#define PAUSE_MOST_MS   3000
+#define PAUSE_RESUME_MS 500  /* while the server looks after the old connection */
+#define STEADY_MS       5000 /* a connection that lasts so long was a good one */
+#define BEATS           3    /* of silence, then it is dead */
+#define ATTEMPT_MS      6000 /* for all addresses, or BEATS heartbeats if that is more */
+#define TURN_FRAMES     256  /* read at once, before it is the turn of writing */
+
+/* holdfast.h stands alone, so it repeats these. */
+static_assert((int)HOLDFAST_WRONG_LOGIN == FAILURE_LOGIN &&
+                  (int)HOLDFAST_QUEUE_FULL == FAILURE_QUEUE_FULL &&
+                  (int)HOLDFAST_QUEUE_MEMORY_FULL == FAILURE_QUEUE_MEMORY &&
+                  (int)HOLDFAST_NO_SUCH_QUEUE == FAILURE_NO_QUEUE &&
+                  (int)HOLDFAST_TOO_LARGE == FAILURE_BODY_SIZE,
+              "the codes of rpc/error.h");
+
+/* --- For the roles --- */
+
+void
+link_wake(struct link *l)
+{
+    if (!l->is_woken)
+        (void)eventfd_write(l->wake_fd, 1);
+    l->is_woken = true;
+}
+
+bool
+link_await(struct link *l, uint64_t deadline_ms)
+{
+    if (deadline_ms == CLIENT_NEVER)
+        return pthread_cond_wait(&l->changed, &l->client->lock) == 0;
+    struct timespec at = {.tv_sec = (time_t)(deadline_ms / 1000),
+                          .tv_nsec = (long)(deadline_ms % 1000) * 1000000};
+    return pthread_cond_clockwait(&l->changed, &l->client->lock, CLOCK_MONOTONIC,
+                                  &at) == 0;
+}
+
+void
+link_announce(struct link *l)
+{
+    (void)pthread_cond_broadcast(&l->changed);
+}
+
+void
+link_request(struct link *l, struct slice request)
+{
+    if (l->unanswered++ == 0)
+        l->answer_by_ms = now_monotonic_ms() + l->client->options.answer_timeout_ms;
+    wsclient_send(l->ws, request, true);
+}
+
+void
+link_tell(struct link *l, enum holdfast_event event, const struct holdfast_error *why)
+{
+    const struct holdfast_options *o = &l->client->options;
+    if (o->listener == NULL)
+        return;
+    client_unlock(l->client);
+    o->listener(event, why, o->listener_context);
+    client_lock(l->client);
+}
+
+int
+link_read_refusal(const struct fields *answer, struct holdfast_error *error)
+{
+    int code = (int)MIN(fields_number(answer, "code"), INT_MAX);
+    if (code == 0 || code == FAILURE_NOT_SYNCED) /* which says that it was done */
+        return 0;
+    (void)client_fail(error, code, "the queue refused");
+    (void)fields_copy(answer, "reason", error->reason, sizeof error->reason);
+    return code;
+}
+
+bool
+link_may_pass(int code)
+{
+    return (code >= FAILURE_INTERNAL && code <= FAILURE_NOT_SAVED) ||
+           code == FAILURE_TASKS;
+}
+
+/* --- Time --- */
+
+/* Returns when it is due again. */
+static uint64_t
+tick(struct link *l)
+{
+    uint64_t close_by_ms = l->client->close_by_ms;
+    uint64_t now = now_monotonic_ms();
+    l->has_seen_stop = close_by_ms != CLIENT_NEVER;
+    uint64_t due_ms = l->role->name != NULL ? l->role->tick_cb(l, now) : CLIENT_NEVER;
+    if (!l->is_over && now >= close_by_ms) {
+        struct holdfast_error why;
+        (void)client_fail(&why, HOLDFAST_CLOSED, "the client was closed");
+        l->is_over = true;
+        l->role->give_up_cb(l, &why);
+    }
+    return MIN(due_ms, close_by_ms);
+}
+
+/* Until the socket has one of these events, it is woken or stopped, or the time comes. */
+static void
+sleep_until(struct link *l, short events, uint64_t due_ms)
+{
+    struct pollfd fds[] = {
+        {.fd = l->wake_fd, .events = POLLIN},
+        {.fd = l->has_seen_stop ? -1 : l->client->stop_fd, .events = POLLIN},
+        {.fd = events != 0 ? wsclient_fd(l->ws) : -1, .events = events},
+    };
+    uint64_t now = now_monotonic_ms();
+    eventfd_t count;
+    client_unlock(l->client);
+    (void)poll(fds, sizeof fds / sizeof fds[0],
+               due_ms > now ? (int)MIN(due_ms - now, INT_MAX) : 0);
+    client_lock(l->client);
+    if (l->is_woken)
+        (void)eventfd_read(l->wake_fd, &count);
+    l->is_woken = false;
+}
+
+static void
+end_outage(struct link *l)
+{
+    l->give_up_at_ms = 0;
+    l->pause_ms = PAUSE_FIRST_MS;
+}
+
+/* --- One connection. A function that returns false has put the cause into l->why. --- */
+
+static bool
+broke(struct link *l, const char *why)
+{
+    (void)client_fail(&l->why, HOLDFAST_CONNECTION, "%s", why);
+    return false;
+}
+
+static void
+send_login(struct link *l)
+{
+    struct bytes text = {.is_secret = true};
+    struct json_writer w;
+    json_write_begin(&w, &text);
+    json_object_begin(&w, NULL);
+    login_put(&w, l->login, l->role->name, l->client->options.is_copy);
+    if (l->role->put_login_cb != NULL)
+        l->role->put_login_cb(l, &w);
+    json_object_end(&w);
+    link_request(l, slice_of(text.data, text.size));
+    bytes_fini(&text);
+}
+
+static bool
+take_login(struct link *l, const struct fields *answer)
+{
+    if (l->role->take_login_cb != NULL)
+        l->role->take_login_cb(l, answer);
+    if (link_read_refusal(answer, &l->why) != 0)
+        return false;
+    l->is_logged_in = true;
+    l->is_adopted = false;
+    link_tell(l, HOLDFAST_CONNECTED, NULL);
+    return true;
+}
+
+static bool
+take_frame(struct link *l, const struct fields *frame)
+{
+    bool is_answer = fields_find(frame, "status", JSON_STRING) != NULL;
+    if (is_answer ? l->unanswered == 0 : !l->is_logged_in)
+        return broke(l, "the server sent what nobody had asked for");
+    l->unanswered -= is_answer;
+    if (!l->is_logged_in)
+        return take_login(l, frame);
+    if (!l->role->take_cb(l, frame)) {
+        if (link_read_refusal(frame, &l->why) == 0)
+            return broke(l, "what the server sent makes no sense");
+        return false;
+    }
+    /* A request with a context is housekeeping, and proves as little as a login. */
+    if (is_answer && fields_find(frame, "context", JSON_STRING) == NULL)
+        end_outage(l);
+    l->answer_by_ms = now_monotonic_ms() + l->client->options.answer_timeout_ms;
+    return true;
+}
+
+static bool
+receive(struct link *l)
+{
+    for (int i = 0; i < TURN_FRAMES; i++) {
+        struct slice text;
+        struct fields frame;
+        if (l->is_full || l->is_over)
+            return true;
+        client_unlock(l->client);
+        enum status st = wsclient_receive(l->ws, &text);
+        bool is_json = st == ST_OK && fields_parse(&frame, text);
+        client_lock(l->client);
+        if (st == ST_AGAIN)
+            return true;
+        if (st != ST_OK)
+            return broke(l, wsclient_close_text(wsclient_close_code(l->ws)));
+        if (!is_json)
+            return broke(l, "what the server sent cannot be read");
+        if (!take_frame(l, &frame))
+            return false;
+    }
+    link_wake(l); /* more may be in buffers that poll() does not see */
+    return true;
+}
+
+/* Beats are counted, not measured: a process that stood still asks before it judges. */
+static bool
+check_pulse(struct link *l)
+{
+    uint64_t now = now_monotonic_ms();
+    if (wsclient_take_heard(l->ws) || l->is_full) {
+        l->silent_beats = 0;
+        l->beat_at_ms = now + l->client->options.heartbeat_ms;
+    } else if (now >= l->beat_at_ms) {
+        if (++l->silent_beats == BEATS)
+            return broke(l, "the node does not answer pings");
+        l->beat_at_ms = now + l->client->options.heartbeat_ms;
+        wsclient_ping(l->ws);
+    }
+    return l->unanswered == 0 || now < l->answer_by_ms || broke(l, "no answer in time");
+}
+
+static enum status
+flush(struct link *l)
+{
+    client_unlock(l->client);
+    enum status st = wsclient_flush(l->ws);
+    client_lock(l->client);
+    return st;
+}
+
+/* Until the connection is lost, or the link is over. */
+static void
+converse(struct link *l)
+{
+    uint64_t steady_at_ms = now_monotonic_ms() + STEADY_MS;
+    l->unanswered = l->silent_beats = 0;
+    l->beat_at_ms = now_monotonic_ms() + l->client->options.heartbeat_ms;
+    send_login(l);
+    while (receive(l) && check_pulse(l)) { /* the event loop */
+        uint64_t due_ms = tick(l);
+        enum status st = flush(l);
+        if (l->is_over)
+            return;
+        if (st == ST_OK && l->is_logged_in) {
+            l->role->feed_cb(l);
+            st = flush(l);
+        }
+        if (st == ST_CLOSED && !l->is_full)
+            continue; /* receive() finds out why */
+        if (l->unanswered > 0)
+            due_ms = MIN(due_ms, l->answer_by_ms);
+        else if (now_monotonic_ms() >= steady_at_ms)
+            end_outage(l);
+        else
+            l->give_up_at_ms = 0; /* nothing waits */
+        int events = (l->is_full ? 0 : POLLIN) | (st == ST_AGAIN ? POLLOUT : 0);
+        sleep_until(l, (short)events, MIN(due_ms, l->beat_at_ms));
+    }
+}
+
+/* --- One connection after the other --- */
+
+static bool
+is_final(const struct link *l)
+{
+    int code = l->why.code;
+    if (l->is_adopted)
+        return true;
+    /* What was good once is most likely being replaced. */
+    if (code == HOLDFAST_CERTIFICATE || code == HOLDFAST_INVALID)
+        return l->role->name == NULL;
+    return code != HOLDFAST_CONNECTION && code != HOLDFAST_TOO_LARGE &&
+           code != FAILURE_SESSION && !link_may_pass(code);
+}
+
+/* After a failure: the next address, after half to all of a pause that doubles. */
+static void
+back_off(struct link *l, enum status status)
+{
+    uint64_t pause_ms = l->why.code == FAILURE_SESSION ? PAUSE_RESUME_MS : l->pause_ms;
+    uint16_t noise = 0;
+    if (getentropy(&noise, sizeof noise) == 0)
+        pause_ms -= noise % (pause_ms / 2);
+    l->retry_at_ms = now_monotonic_ms() + pause_ms;
+    l->pause_ms = MIN(2 * l->pause_ms, PAUSE_MOST_MS);
+    l->turn++;
+    l->client->last_status = status;
+    l->client->last_failure = l->why;
+    if (is_final(l))
+        l->role->give_up_cb(l, &l->why);
+    else
+        link_tell(l, HOLDFAST_DISCONNECTED, &l->why);
+}
+
+static void
+use_connection(struct link *l)
+{
+    if (l->role->name != NULL)
+        converse(l);
+    else
+        l->is_over = true;
+    struct wsclient *ws = l->ws;
+    uint16_t close_code = wsclient_close_code(ws);
+    l->ws = NULL;
+    l->is_logged_in = false;
+    client_unlock(l->client);
+    wsclient_free(ws);
+    client_lock(l->client);
+    if (l->is_over)
+        return;
+    if (close_code == WSCLIENT_TOO_LONG) { /* the message's fault, not the node's */
+        l->why.code = HOLDFAST_TOO_LARGE;
+        end_outage(l);
+    }
+    l->role->lost_cb(l, close_code);
+    back_off(l, ST_CLOSED);
+}
+
+static bool
+is_cancelled(const struct link *l)
+{
+    return l->is_over || !l->is_needed || now_monotonic_ms() >= l->give_up_at_ms;
+}
+
+static bool
+while_connecting_cb(void *context)
+{
+    struct link *l = context;
+    client_lock(l->client);
+    (void)tick(l);
+    bool is_it = is_cancelled(l);
+    client_unlock(l->client);
+    return is_it;
+}
+
+static int
+code_of_connect(enum status status)
+{
+    if (status == ST_NOTFOUND)
+        return HOLDFAST_NO_SUCH_QUEUE;
+    if (status == ST_INVALID)
+        return HOLDFAST_CERTIFICATE;
+    return status == ST_CORRUPT ? HOLDFAST_INVALID : HOLDFAST_CONNECTION;
+}
+
+static void
+try_connecting(struct link *l)
+{
+    const struct holdfast_options *o = &l->client->options;
+    const struct connect_options options = {
+        .urls = o->urls,
+        .ca = o->ca,
+        .host = o->host,
+        .timeout_ms = MAX(ATTEMPT_MS, (uint64_t)BEATS * o->heartbeat_ms),
+        .turn = &l->turn,
+        .is_one_try = true,
+        .has_flags = l->client->has_flags,
+        .is_cancelled_cb = while_connecting_cb,
+        .context = l,
+    };
+    struct bytes why = {0};
+    struct wsclient *ws = NULL;
+    client_unlock(l->client);
+    enum status st = connect_any(&options, &why, &ws);
+    client_lock(l->client);
+    l->ws = ws;
+    /* An attempt that was cut short says less than the failure before it. */
+    if (st == ST_OK) {
+        l->client->turn = l->turn;
+    } else if (!is_cancelled(l) || l->why.code == 0) {
+        (void)client_fail(&l->why, code_of_connect(st), "%.*s", (int)why.size,
+                          (const char *)why.data);
+        back_off(l, st);
+    }
+    bytes_fini(&why);
+}
+
+/* One step while there is no connection. */
+static void
+step_outage(struct link *l, uint64_t due_ms)
+{
+    const struct holdfast_options *o = &l->client->options;
+    uint64_t limit_ms =
+        l->role->name != NULL ? o->outage_timeout_ms : o->connect_timeout_ms;
+    uint64_t now = now_monotonic_ms();
+    if (l->give_up_at_ms == 0)
+        l->give_up_at_ms = limit_ms != 0 ? now + limit_ms : CLIENT_NEVER;
+    if (now >= l->give_up_at_ms) {
+        struct holdfast_error why;
+        (void)client_fail(&why, HOLDFAST_TIMEOUT, "no connection for %g s: %s",
+                          (double)limit_ms / 1000, l->why.reason);
+        l->give_up_at_ms = 0;
+        l->role->give_up_cb(l, &why);
+    } else if (now >= l->retry_at_ms) {
+        try_connecting(l);
+    } else {
+        sleep_until(l, 0, MIN(due_ms, MIN(l->retry_at_ms, l->give_up_at_ms)));
+    }
+}
+
+static void *
+run_cb(void *context)
+{
+    struct link *l = context;
+    client_lock(l->client);
+    for (;;) { /* the event loop */
+        if (l->ws != NULL)
+            use_connection(l);
+        uint64_t due_ms = tick(l);
+        if (l->is_over)
+            break;
+        if (l->is_needed) {
+            step_outage(l, due_ms);
+        } else {
+            l->give_up_at_ms = 0;
+            sleep_until(l, 0, due_ms);
+        }
+    }
+    link_announce(l);
+    client_unlock(l->client);
+    return NULL;
+}
+
+int
+link_start(struct link *l, struct holdfast_error *error)
+{
+    sigset_t all;
+    sigset_t before;
+    if (l->role->name != NULL && l->login->username[0] == '\0')
+        return client_fail(error, HOLDFAST_INVALID, "there is no login for the role %s",
+                           l->role->name);
+    l->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (l->wake_fd < 0)
+        return client_fail(error, HOLDFAST_SYSTEM, "eventfd: %s", strerror(errno));
+    /* The thread inherits the mask, and does nothing before it has the lock. */
+    (void)sigfillset(&all);
+    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
+    int rc = pthread_create(&l->thread, NULL, run_cb, l);
+    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    if (rc != 0) {
+        (void)close(l->wake_fd);
+        return client_fail(error, HOLDFAST_SYSTEM, "cannot start a thread: %s",
+                           strerror(rc));
+    }
+    (void)pthread_cond_init(&l->changed, NULL);
+    l->pause_ms = PAUSE_FIRST_MS;
+    l->turn = l->client->turn;
+    l->ws = l->client->adopted;
+    l->is_adopted = l->ws != NULL;
+    l->client->adopted = NULL;
+    return 0;
+}
+
+void
+link_join(struct link *l)
+{
+    (void)pthread_join(l->thread, NULL);
+    (void)pthread_cond_destroy(&l->changed);
+    (void)close(l->wake_fd);
+}

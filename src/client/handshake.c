@@ -1,0 +1,250 @@
+/* Opening: RFC 6455, client side, no extensions. */
+#include "client/handshake.h"
+
+#include "base/mem.h"
+#include "base/text.h"
+#include "client/dial.h"
+#include "client/tls.h"
+#include "client/wsclient.h"
+
+#include <errno.h>
+#include <openssl/err.h>
+#include <openssl/rand.h>
+#include <openssl/ssl.h>
+#include <poll.h>
+#include <string.h>
+#include <unistd.h>
+
+#define HEAD_MAX 16384 /* of the answer to the upgrade */
+
+struct opening {
+    struct opening_target target;
+    enum opening_stage stage;
+    int fd;
+    int dial_error; /* errno of a socket that could not even begin */
+    short events;
+    SSL *ssl;
+    struct trust_fault fault;
+    struct bytes out; /* the request */
+    struct bytes in;  /* the answer, and what came after it */
+};
+
+struct opening *
+opening_new(const struct opening_target *target)
+{
+    struct opening *o = mem_calloc(1, sizeof *o);
+    o->target = *target;
+    o->fd = dial_begin(target->address, target->address_size);
+    o->dial_error = o->fd < 0 ? errno : 0;
+    o->events = POLLOUT;
+    return o;
+}
+
+void
+opening_free(struct opening *o)
+{
+    if (o == NULL)
+        return;
+    SSL_free(o->ssl);
+    if (o->fd >= 0)
+        (void)close(o->fd);
+    bytes_fini(&o->out);
+    bytes_fini(&o->in);
+    mem_free(o);
+}
+
+int
+opening_fd(const struct opening *o)
+{
+    return o->fd;
+}
+
+short
+opening_events(const struct opening *o)
+{
+    return o->events;
+}
+
+enum opening_stage
+opening_stage(const struct opening *o)
+{
+    return o->stage;
+}
+
+bool
+opening_has_heard(const struct opening *o)
+{
+    return o->ssl != NULL && BIO_number_read(SSL_get_rbio(o->ssl)) > 0;
+}
+
+/* The request waits in out until TLS is there. */
+static enum status
+begin_tls(struct opening *o)
+{
+    uint8_t nonce[16];
+    uint8_t key[25] = {0};
+    o->ssl = SSL_new(o->target.tls);
+    if (o->ssl == NULL || SSL_set_fd(o->ssl, o->fd) != 1 ||
+        trust_expect(o->ssl, o->target.host, &o->fault) != ST_OK)
+        return ST_NOMEM;
+    (void)RAND_bytes(nonce, sizeof nonce);
+    base64_encode(slice_of(nonce, sizeof nonce), key);
+    bytes_printf(&o->out,
+                 "GET /%s HTTP/1.1\r\nHost: %s\r\nUpgrade: websocket\r\n"
+                 "Connection: Upgrade\r\nSec-WebSocket-Key: %s\r\n"
+                 "Sec-WebSocket-Version: 13\r\n\r\n",
+                 o->target.queue, o->target.host, (const char *)key);
+    o->stage = OPENING_TLS;
+    return ST_OK;
+}
+
+static enum status
+step_dial(struct opening *o, struct bytes *why)
+{
+    int error = o->dial_error;
+    socklen_t size = sizeof error;
+    if (error == 0 && getsockopt(o->fd, SOL_SOCKET, SO_ERROR, &error, &size) != 0)
+        error = errno;
+    if (error == 0)
+        return begin_tls(o);
+    bytes_put_text(why, strerror(error));
+    return ST_CLOSED;
+}
+
+/* After SSL_connect, SSL_write or SSL_read: ST_AGAIN when it waits for the socket. */
+static enum status
+judge(struct opening *o, int rc, struct bytes *why)
+{
+    int what = SSL_get_error(o->ssl, rc);
+    int reason = ERR_GET_REASON(ERR_peek_error());
+    o->events = what == SSL_ERROR_WANT_WRITE ? POLLOUT : POLLIN;
+    if (what == SSL_ERROR_WANT_READ || what == SSL_ERROR_WANT_WRITE)
+        return ST_AGAIN;
+    const struct trust_wanted wanted = {
+        .host = o->target.host,
+        .ca = o->target.ca,
+        .port = o->target.is_https ? "admin port (admin-listen)"
+                                   : "client port (client-listen)",
+        .has_flags = o->target.has_flags,
+    };
+    if (o->fault.error != X509_V_OK) {
+        trust_explain(&o->fault, &wanted, why);
+        return ST_INVALID;
+    }
+    bool is_end = what != SSL_ERROR_SSL || reason == SSL_R_UNEXPECTED_EOF_WHILE_READING;
+    if (is_end && !opening_has_heard(o) && !o->target.is_https) {
+        bytes_put_text(why,
+                       "the node took the connection and ended it: it knows no leader "
+                       "now, or has no room");
+        return ST_NOTLEADER;
+    }
+    if (is_end) {
+        bytes_put_text(why, "the connection broke while it was opened");
+        return ST_CLOSED;
+    }
+    bytes_printf(why, "what answers there is no %s of a node: TLS says '%s'",
+                 wanted.port, ERR_reason_error_string(ERR_peek_error()));
+    return ST_INVALID;
+}
+
+static enum status
+step_tls(struct opening *o, struct bytes *why)
+{
+    ERR_clear_error();
+    int rc = SSL_connect(o->ssl);
+    if (rc != 1)
+        return judge(o, rc, why);
+    o->stage = OPENING_UPGRADE;
+    return ST_OK;
+}
+
+/* The head of an answer is whole: is it the one that was wanted? */
+static enum status
+read_answer(const struct opening *o, struct bytes *why)
+{
+    if (memcmp(o->in.data, "HTTP/1.1 101", 12) == 0)
+        return ST_OK;
+    bool is_unknown = memcmp(o->in.data, "HTTP/1.1 400", 12) == 0;
+    if (is_unknown && o->target.queue[0] != '\0')
+        bytes_printf(why,
+                     "the server has no queue %s ('queue list' on a node has them)",
+                     o->target.queue);
+    else if (is_unknown)
+        bytes_printf(why,
+                     "the server has no queue for the host name %s: it begins with the "
+                     "queue's name ('queue list' on a node has them); %s gives "
+                     "another one than the URL",
+                     o->target.host,
+                     o->target.has_flags ? "--host" : "the option host");
+    else
+        bytes_printf(why, "what answers there is no queue: '%.*s'",
+                     (int)strcspn((const char *)o->in.data, "\r\n"),
+                     (const char *)o->in.data);
+    return is_unknown ? ST_NOTFOUND : ST_DENIED;
+}
+
+static enum status
+step_upgrade(struct opening *o, struct bytes *why)
+{
+    int n;
+    ERR_clear_error();
+    while (o->out.size > 0) { /* bound: the request */
+        n = SSL_write(o->ssl, o->out.data, (int)o->out.size);
+        if (n <= 0)
+            return judge(o, n, why);
+        memmove(o->out.data, o->out.data + n, o->out.size - (size_t)n);
+        o->out.size -= (size_t)n;
+    }
+    for (;;) { /* bound: HEAD_MAX */
+        const uint8_t *end =
+            o->in.size >= 12 ? memmem(o->in.data, o->in.size, "\r\n\r\n", 4) : NULL;
+        if (end != NULL) {
+            enum status st = read_answer(o, why);
+            size_t head = (size_t)(end - o->in.data) + 4;
+            memmove(o->in.data, o->in.data + head, o->in.size - head);
+            o->in.size -= head;
+            return st;
+        }
+        if (o->in.size >= HEAD_MAX) {
+            bytes_put_text(why, "what answers there is no queue");
+            return ST_DENIED;
+        }
+        bytes_reserve(&o->in, HEAD_MAX);
+        n = SSL_read(o->ssl, o->in.data + o->in.size, HEAD_MAX);
+        if (n <= 0)
+            return judge(o, n, why);
+        o->in.size += (size_t)n;
+    }
+}
+
+enum status
+opening_step(struct opening *o, struct bytes *why)
+{
+    enum status st = ST_OK;
+    if (o->stage == OPENING_DIAL)
+        st = step_dial(o, why);
+    if (st == ST_OK && o->stage == OPENING_TLS)
+        st = step_tls(o, why);
+    return st == ST_OK && !o->target.is_https ? step_upgrade(o, why) : st;
+}
+
+struct wsclient *
+opening_take(struct opening *o)
+{
+    (void)SSL_set_app_data(o->ssl, NULL); /* the fault ends with o */
+    struct wsclient *c = wsclient_new(o->fd, o->ssl, slice_of(o->in.data, o->in.size));
+    o->fd = -1;
+    o->ssl = NULL;
+    return c;
+}
+
+struct ssl_st *
+opening_take_tls(struct opening *o)
+{
+    SSL *ssl = o->ssl;
+    (void)SSL_set_app_data(ssl, NULL);
+    (void)BIO_set_close(SSL_get_rbio(ssl), BIO_CLOSE);
+    o->fd = -1;
+    o->ssl = NULL;
+    return ssl;
+}

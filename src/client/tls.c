@@ -1,0 +1,145 @@
+/* Trust: the certificate is looked at while it is refused: afterwards OpenSSL does not
+ * have it any more. */
+#include "client/tls.h"
+
+#include <arpa/inet.h>
+#include <openssl/ssl.h>
+#include <openssl/x509v3.h>
+#include <stdio.h>
+#include <string.h>
+
+#define NODE_DOMAIN ".holdfast.internal" /* cluster/tls.h: node-ID and this */
+
+struct ssl_ctx_st *
+trust_new(const char *ca)
+{
+    SSL_CTX *context = SSL_CTX_new(TLS_client_method());
+    if (context == NULL)
+        return NULL;
+    (void)SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);
+    (void)SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE |
+                                        SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
+    int ok = ca != NULL ? SSL_CTX_load_verify_locations(context, ca, NULL)
+                        : SSL_CTX_set_default_verify_paths(context);
+    if (ok == 1)
+        return context;
+    SSL_CTX_free(context);
+    return NULL;
+}
+
+/* Its host names, with commas between, as many as there is room for. */
+static void
+read_names(const X509 *cert, struct trust_fault *fault)
+{
+    GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name, NULL, NULL);
+    size_t used = 0;
+    for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {
+        const GENERAL_NAME *name = sk_GENERAL_NAME_value(names, i);
+        if (name->type != GEN_DNS)
+            continue;
+        const char *text = (const char *)ASN1_STRING_get0_data(name->d.dNSName);
+        int size = ASN1_STRING_length(name->d.dNSName);
+        size_t left = sizeof fault->names - used;
+        int n = snprintf(fault->names + used, left, "%s%.*s", used > 0 ? ", " : "",
+                         size, text);
+        fault->is_of_a_node |=
+            memmem(text, (size_t)size, NODE_DOMAIN, strlen(NODE_DOMAIN)) != NULL;
+        if (n < 0 || (size_t)n >= left) {
+            fault->names[used] = '\0';
+            break;
+        }
+        used += (size_t)n;
+    }
+    GENERAL_NAMES_free(names);
+}
+
+static int
+verify_cb(int is_good, X509_STORE_CTX *store)
+{
+    const SSL *ssl =
+        X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
+    struct trust_fault *fault = ssl != NULL ? SSL_get_app_data(ssl) : NULL;
+    const X509 *cert = X509_STORE_CTX_get0_cert(store);
+    if (is_good == 1 || fault == NULL || cert == NULL)
+        return is_good;
+    fault->error = X509_STORE_CTX_get_error(store);
+    (void)X509_NAME_get_text_by_NID(X509_get_issuer_name(cert), NID_commonName,
+                                    fault->signer, sizeof fault->signer);
+    read_names(cert, fault);
+    return is_good;
+}
+
+enum status
+trust_expect(struct ssl_st *ssl, const char *name, struct trust_fault *fault)
+{
+    unsigned char numeric[16];
+    bool is_numeric = inet_pton(AF_INET, name, numeric) == 1 ||
+                      inet_pton(AF_INET6, name, numeric) == 1;
+    SSL_set_verify(ssl, SSL_VERIFY_PEER, verify_cb);
+    if (SSL_set_app_data(ssl, fault) != 1)
+        return ST_NOMEM;
+    if (is_numeric)
+        return X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), name) == 1 ? ST_OK
+                                                                             : ST_NOMEM;
+    return SSL_set1_host(ssl, name) == 1 && SSL_set_tlsext_host_name(ssl, name) == 1
+               ? ST_OK
+               : ST_NOMEM;
+}
+
+void
+trust_explain(const struct trust_fault *fault,
+              const struct trust_wanted *wanted,
+              struct bytes *out)
+{
+    const char *ca = wanted->ca;
+    const char *ca_option = wanted->has_flags ? "--ca FILE" : "the option ca";
+    if (fault->is_of_a_node) {
+        bytes_printf(out,
+                     "this is the cluster port of a node, for other nodes: the URL "
+                     "wants its %s",
+                     wanted->port);
+        return;
+    }
+    switch (fault->error) {
+    case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
+    case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
+    case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
+    case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
+    case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
+    case X509_V_ERR_CERT_SIGNATURE_FAILURE:
+        if (ca == NULL)
+            bytes_printf(
+                out,
+                "nobody here knows who signed the server's certificate ('%s'): "
+                "pass %s, the certificate of that authority",
+                fault->signer, ca_option);
+        else
+            bytes_printf(out,
+                         "the authority in %s has not signed the server's certificate: "
+                         "that was '%s', maybe a newer one of the same name; %s wants "
+                         "its certificate",
+                         ca, fault->signer, ca_option);
+        return;
+    case X509_V_ERR_HOSTNAME_MISMATCH:
+    case X509_V_ERR_IP_ADDRESS_MISMATCH:
+        bytes_printf(out,
+                     "the server's certificate is not for %s, but for %s: use such a "
+                     "name in the URL, or pass %s",
+                     wanted->host,
+                     fault->names[0] != '\0' ? fault->names : "no host name",
+                     wanted->has_flags ? "--host NAME" : "the option host");
+        return;
+    case X509_V_ERR_CERT_HAS_EXPIRED:
+        bytes_put_text(out, "the server's certificate has expired: its operator renews "
+                            "it (client-cert), if the clock of this machine is right");
+        return;
+    case X509_V_ERR_CERT_NOT_YET_VALID:
+        bytes_put_text(out,
+                       "the server's certificate does not hold yet: is the clock of "
+                       "this machine right?");
+        return;
+    default:
+        bytes_printf(out, "the server's certificate is refused: %s",
+                     X509_verify_cert_error_string(fault->error));
+    }
+}

@@ -1,0 +1,5 @@
+# The configuration file and the memory budget.
+noinst_LIBRARIES += src/config/libconfig.a
+src_config_libconfig_a_SOURCES = \
+	src/config/config.c src/config/config.h \
+	src/config/memory_budget.c src/config/memory_budget.h

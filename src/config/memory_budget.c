@@ -1,0 +1,239 @@
+/* Memory: what it is divided into, for a limit of 1 GiB and of 8 GiB or more:
+ *
+ *   messages        2/5   410 MiB, 2/5   twice while a snapshot takes their place
+ *   unread output   1/8   128 MiB, 128   clients that do not read
+ *   unanswered      1/32   32 MiB,  32   requests on their way
+ *   strangers       1/32   32 MiB,  32   what those send that have not logged in
+ *
+ * More than four network threads have more of the second and the third, each as much as
+ * one of four. Connections as such may take a quarter, which is many more than there
+ * are as a rule. The rest is for the log, the other nodes and what the allocator keeps.
+ */
+#include "config/memory_budget.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <sys/sysinfo.h>
+#include <unistd.h>
+
+#define MIB              ((uint64_t)1 << 20)
+#define PATH_BYTES       4096
+#define LINE_BYTES       8192
+#define NONE             UINT64_MAX
+/* Larger ones are how a cgroup of version 1 says that there is no limit. */
+#define LIMIT_MOST       ((uint64_t)1 << 60)
+/* Addresses that never become memory: programs, stacks, what arenas keep free. */
+#define ADDRESSES_IDLE   (384 * MIB)
+#define UNREAD_MOST      (32 * MIB) /* for each thread, or for PARTS_LEAST */
+#define UNANSWERED_MOST  (8 * MIB)
+#define PARTS_LEAST      4
+#define CONNECTION_BYTES (20 << 10) /* one with TLS that is idle */
+#define STRANGERS_MOST   (32 * MIB)
+
+/* --- cgroups --- */
+
+/* A number alone on the first line; NONE: no such file, or "max". */
+static uint64_t
+read_limit(const char *dir, const char *name)
+{
+    char path[PATH_BYTES + 64];
+    char text[64];
+    (void)snprintf(path, sizeof path, "%s/memory.%s", dir, name);
+    FILE *f = fopen(path, "re");
+    if (f == NULL)
+        return NONE;
+    bool is_read = fgets(text, sizeof text, f) != NULL;
+    (void)fclose(f);
+    if (!is_read || text[0] < '0' || text[0] > '9')
+        return NONE;
+    uint64_t limit = strtoull(text, NULL, 10);
+    return limit < LIMIT_MOST ? limit : NONE;
+}
+
+static uint64_t
+least(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* The least of a group and all that it is in, up to where the hierarchy is mounted. */
+static uint64_t
+walk_up(const char *mount, const char *group)
+{
+    char dir[PATH_BYTES];
+    uint64_t limit = NONE;
+    size_t top = strlen(mount);
+    int size = snprintf(dir, sizeof dir, "%s%s", mount, group);
+    if (size < 0 || (size_t)size >= sizeof dir)
+        return NONE;
+    for (;;) { /* bound: the path's parts */
+        limit = least(limit, read_limit(dir, "max"));
+        limit = least(limit, read_limit(dir, "high"));
+        limit = least(limit, read_limit(dir, "limit_in_bytes"));
+        char *slash = strrchr(dir, '/');
+        if (slash == NULL || slash < dir + top)
+            return limit;
+        *slash = '\0';
+    }
+}
+
+/* Whether a list with commas has this word. */
+static bool
+has_word(const char *list, const char *word)
+{
+    size_t size = strlen(word);
+    for (const char *at = strstr(list, word); at != NULL; at = strstr(at + 1, word)) {
+        char after = at[size];
+        if ((at == list || at[-1] == ',') &&
+            (after == '\0' || after == ',' || after == '\n'))
+            return true;
+    }
+    return false;
+}
+
+/* The group that a hierarchy has this process in: "number:controllers:/group". */
+static bool
+find_group(const char *proc, bool is_unified, char group[PATH_BYTES])
+{
+    char path[PATH_BYTES];
+    char line[LINE_BYTES];
+    bool is_found = false;
+    (void)snprintf(path, sizeof path, "%s/cgroup", proc);
+    FILE *f = fopen(path, "re");
+    while (f != NULL && !is_found && fgets(line, sizeof line, f) != NULL) {
+        char *list = strchr(line, ':');
+        char *name = list == NULL ? NULL : strchr(++list, ':');
+        if (name == NULL)
+            continue;
+        *name++ = '\0';
+        name[strcspn(name, "\n")] = '\0';
+        is_found = is_unified ? list[0] == '\0' : has_word(list, "memory");
+        if (is_found)
+            (void)snprintf(group, PATH_BYTES, "%s", strcmp(name, "/") == 0 ? "" : name);
+    }
+    if (f != NULL)
+        (void)fclose(f);
+    return is_found;
+}
+
+/* A line of mountinfo (proc(5)): "id parent device root point options .. - type source
+ * options". Its limit, or NONE when it is no hierarchy with memory. */
+static uint64_t
+limit_of_mount(const char *proc, char *line)
+{
+    char root[PATH_BYTES];
+    char point[PATH_BYTES];
+    char type[32];
+    char options[1024];
+    char group[PATH_BYTES];
+    const char *rest = strstr(line, " - ");
+    if (rest == NULL || sscanf(line, "%*s %*s %*s %4095s %4095s", root, point) != 2 ||
+        sscanf(rest, " - %31s %*s %1023s", type, options) != 2)
+        return NONE;
+    bool is_unified = strcmp(type, "cgroup2") == 0;
+    if (!is_unified && (strcmp(type, "cgroup") != 0 || !has_word(options, "memory")))
+        return NONE;
+    if (!find_group(proc, is_unified, group))
+        return NONE;
+    /* In a container a part of the tree is mounted, and may be its own group. */
+    size_t size = strcmp(root, "/") == 0 ? 0 : strlen(root);
+    bool is_below =
+        strncmp(group, root, size) == 0 && (group[size] == '/' || group[size] == '\0');
+    return walk_up(point, is_below ? group + size : "");
+}
+
+uint64_t
+memory_cgroup_limit(const char *proc)
+{
+    char path[PATH_BYTES];
+    char line[LINE_BYTES];
+    uint64_t limit = NONE;
+    (void)snprintf(path, sizeof path, "%s/mountinfo", proc);
+    FILE *f = fopen(path, "re");
+    while (f != NULL && fgets(line, sizeof line, f) != NULL)
+        limit = least(limit, limit_of_mount(proc, line));
+    if (f != NULL)
+        (void)fclose(f);
+    return limit;
+}
+
+/* --- all limits --- */
+
+static void
+consider(struct memory *m, uint64_t limit, const char *name)
+{
+    if (limit >= m->limit_bytes)
+        return;
+    m->limit_bytes = limit;
+    m->limited_by = name;
+}
+
+static uint64_t
+resource_limit(int resource)
+{
+    struct rlimit limit;
+    if (getrlimit((__rlimit_resource_t)resource, &limit) != 0 ||
+        limit.rlim_cur == RLIM_INFINITY)
+        return NONE;
+    return limit.rlim_cur;
+}
+
+static uint64_t
+without_idle(uint64_t addresses)
+{
+    if (addresses == NONE)
+        return NONE;
+    return addresses > 2 * ADDRESSES_IDLE ? addresses - ADDRESSES_IDLE : addresses / 2;
+}
+
+static uint64_t
+machine_bytes(void)
+{
+    struct sysinfo info;
+    if (sysinfo(&info) != 0)
+        return 1024 * MIB;
+    return (uint64_t)info.totalram * info.mem_unit;
+}
+
+void
+memory_find(const char *proc, uint32_t threads, struct memory *ret_memory)
+{
+    uint64_t parts = threads < PARTS_LEAST ? PARTS_LEAST : threads;
+    struct memory m = {.limit_bytes = machine_bytes(), .limited_by = "machine"};
+    consider(&m, memory_cgroup_limit(proc), "cgroup");
+    m.address_bytes = resource_limit(RLIMIT_AS);
+    consider(&m, without_idle(resource_limit(RLIMIT_DATA)), "data");
+    consider(&m, without_idle(m.address_bytes), "address-space");
+    m.messages_bytes = m.limit_bytes / 5 * 2;
+    m.connections = m.limit_bytes / 4 / CONNECTION_BYTES;
+    m.net = (struct net_memory){
+        .unread_bytes = least(m.limit_bytes / 8, parts * UNREAD_MOST),
+        .unanswered_bytes = least(m.limit_bytes / 32, parts * UNANSWERED_MOST),
+        .strangers_bytes = least(m.limit_bytes / 32, STRANGERS_MOST),
+    };
+    *ret_memory = m;
+}
+
+struct memory_use
+memory_use_now(void)
+{
+    unsigned long long pages[2] = {0, 0};
+    FILE *f = fopen("/proc/self/statm", "re");
+    bool is_read = f != NULL && fscanf(f, "%llu %llu", &pages[0], &pages[1]) == 2;
+    if (f != NULL)
+        (void)fclose(f);
+    uint64_t page_bytes = (uint64_t)sysconf(_SC_PAGESIZE);
+    if (!is_read)
+        return (struct memory_use){0, 0};
+    return (struct memory_use){pages[1] * page_bytes, pages[0] * page_bytes};
+}
+
+bool
+memory_is_short(const struct memory *m, const struct memory_use *use, bool was_short)
+{
+    uint64_t eighths = was_short ? 6 : 7;
+    return use->resident_bytes > m->limit_bytes / 8 * eighths ||
+           use->address_bytes > m->address_bytes / 16 * (eighths + 8);
+}

@@ -1,0 +1,90 @@
+/* Admin: a node's command over wss. The command line becomes a request of two words
+ * (holdfast-protocol(7)), and the reply what the control socket would have answered. */
+#include "base/text.h"
+#include "ctl/cli/answer.h"
+#include "ctl/cli/exit.h"
+#include "ctl/commands/admin.h"
+
+#include <string.h>
+
+static void
+put_options(const struct options *o, struct json_writer *w)
+{
+    for (enum option_id id = 0; id < OPTION_IDS; id++) {
+        const struct option_info *info = option_info(id);
+        const void *field = (const char *)o + info->offset;
+        if (info->reach != OPTION_REACH_NODE || (o->given >> id & 1) == 0)
+            continue;
+        if (info->type == OPTION_TYPE_FLAG)
+            json_put_bool(w, info->name, true);
+        else if (info->type == OPTION_TYPE_NUMBER)
+            json_put_u64(w, info->name, option_number(o, id));
+        else
+            json_put_string(w, info->name, *(const char *const *)field);
+    }
+}
+
+static enum ctl_exit
+put_request(const struct options *o,
+            int argc,
+            const char *const *argv,
+            struct bytes *out)
+{
+    struct json_writer w = {.out = out, .need_comma = true};
+    bytes_printf(out, "{\"cmd\":\"%s %s\",\"text\":true", argv[0], argv[1]);
+    if (argc > 2)
+        json_put_string(&w, "name", argv[2]);
+    put_options(o, &w);
+    json_object_begin(&w, "settings");
+    for (int i = 3; i < argc; i++) {
+        char name[64] = "";
+        size_t size = strspn(argv[i], "abcdefghijklmnopqrstuvwxyz-");
+        if (argv[i][size] != '=' || size >= sizeof name)
+            return ctl_fail(o, CTL_USAGE, "'%s' is no SETTING=VALUE", argv[i]);
+        memcpy(name, argv[i], size);
+        json_put_string(&w, name, argv[i] + size + 1);
+    }
+    json_object_end(&w);
+    json_object_end(&w);
+    if (!utf8_is_valid(slice_of(out->data, out->size)))
+        return ctl_fail(o, CTL_USAGE, "an argument is not UTF-8 text");
+    return CTL_DONE;
+}
+
+static struct control_answer
+answer_of(const struct json_object *reply)
+{
+    const struct json_member *result = json_find(reply, "result");
+    uint16_t code = answer_code(reply);
+    struct slice text = answer_text(reply, code != 0 ? "reason" : "text");
+    struct control_answer a = {.exit = exit_of_reply(code)};
+    json_unescape_loosely(text, &a.text);
+    if (result != NULL)
+        bytes_put_slice(&a.json, result->value);
+    else
+        bytes_printf(&a.json, "{\"error\":\"%.*s\",\"exit\":%d,\"code\":%u}",
+                     (int)text.size, (const char *)text.data, (int)a.exit, code);
+    return a;
+}
+
+enum ctl_exit
+admin_ask_remote(const struct options *o,
+                 int argc,
+                 const char *const *argv,
+                 struct control_answer *ret_answer)
+{
+    struct options login = *o;
+    struct bytes request = {0};
+    struct admin a;
+    login.queue = NULL; /* the request names it */
+    enum ctl_exit code = admin_begin(&a, &login);
+    if (code == CTL_DONE)
+        code = put_request(o, argc, argv, &request);
+    if (code == CTL_DONE)
+        code = admin_exchange(&a, slice_of(request.data, request.size));
+    if (code == CTL_DONE)
+        *ret_answer = answer_of(&a.fields);
+    admin_end(&a);
+    bytes_fini(&request);
+    return code;
+}

@@ -1,0 +1,243 @@
+/* Events: audit and notices, page after page.
+ *
+ * Following is asking again for what is after the last page. The numbers of events are the
+ * cluster's, so it does not matter which leader answers, or how often a question is lost. */
+#include "ctl/commands/admin.h"
+
+#include "base/calendar.h"
+#include "base/now.h"
+#include "base/text.h"
+#include "ctl/cli/answer.h"
+#include "ctl/cli/exit.h"
+#include "ctl/cli/terminal.h"
+
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#define AFTER_NEWEST    INT64_MAX
+#define AGAIN_MS        100 /* after a break; doubled with each try */
+#define AGAIN_MOST_MS   2000
+#define FOLLOW_PAUSE_MS 1000
+
+struct reading {
+    struct admin admin;
+    const char *cmd;
+    const char *name; /* or NULL */
+    uint64_t from_ms;
+    uint64_t to_ms;
+    int64_t after;
+    uint64_t left; /* of --count */
+};
+
+static bool
+read_time(const char *text, uint64_t *ret_ms)
+{
+    return text == NULL ||
+           calendar_parse(text, 1000 * (uint64_t)time(NULL), ret_ms) == ST_OK;
+}
+
+static enum ctl_exit
+read_options(const struct options *o, struct reading *r)
+{
+    if (!read_time(o->from, &r->from_ms) || !read_time(o->to, &r->to_ms))
+        return ctl_fail(
+            o, CTL_USAGE,
+            "--from and --to take a time like 2026-11-09T10:00Z or '2h ago'");
+    if (o->to != NULL && r->to_ms <= r->from_ms)
+        return ctl_fail(o, CTL_USAGE, "--to must be later than --from");
+    if (o->after != NULL &&
+        (json_plain_integer(slice_from_text(o->after), &r->after) != ST_OK ||
+         r->after < 0))
+        return ctl_fail(o, CTL_USAGE, "--after takes the number of an event");
+    if (r->name != NULL && !utf8_is_valid(slice_from_text(r->name)))
+        return ctl_fail(o, CTL_USAGE, "the name is not UTF-8 text");
+    if (o->is_follow && o->after == NULL && o->from == NULL)
+        r->after = AFTER_NEWEST;
+    r->left = o->count != 0 ? o->count : UINT64_MAX;
+    return CTL_DONE;
+}
+
+/* --- Lines --- */
+
+static void
+put_time(struct bytes *out, uint64_t ms)
+{
+    char text[TERMINAL_TIME_BYTES];
+    terminal_time(ms / 1000, text);
+    char *blank = strchr(text, ' ');
+    if (blank != NULL)
+        *blank = 'T';
+    bytes_printf(out, "%sZ", text);
+}
+
+/* Texts stay escaped as in JSON, so an event is one line whatever a client has put in. */
+static void
+put_member(struct bytes *out, const struct json_member *m)
+{
+    size_t size = m->key.size;
+    int64_t ms = 0;
+    bool is_time = size > 3 && memcmp(m->key.data + size - 3, "_ms", 3) == 0 &&
+                   json_plain_integer(m->value, &ms) == ST_OK && ms >= 1000;
+    const char *quote = memchr(m->value.data, ' ', m->value.size) != NULL ? "\"" : "";
+    bytes_printf(out, " %.*s=", (int)(is_time ? size - 3 : size),
+                 (const char *)m->key.data);
+    if (is_time)
+        put_time(out, (uint64_t)ms);
+    else
+        bytes_printf(out, "%s%.*s%s", quote, (int)m->value.size,
+                     (const char *)m->value.data, quote);
+}
+
+/* Uses up event. */
+static void
+put_line(struct bytes *out, struct json_object *event)
+{
+    static const char *const names[] = {"name", "topic", "by",
+                                        "who",  "via",   "dropped_before"};
+    bytes_printf(out, "%llu ", (unsigned long long)answer_u64(event, "number"));
+    put_time(out, answer_u64(event, "at_ms"));
+    bytes_put_u8(out, ' ');
+    bytes_put_slice(out, answer_text(event, "action"));
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+        if (json_find(event, names[i]) != NULL)
+            put_member(out, json_find(event, names[i]));
+    const struct json_member *details = json_find(event, "details");
+    if (details != NULL && answer_parse(details->value, event))
+        for (size_t i = 0; i < event->count; i++)
+            put_member(out, &event->members[i]);
+}
+
+static void
+print_page(const struct options *o, struct reading *r)
+{
+    struct slice rest = answer_array(&r->admin.fields, "events");
+    struct slice json;
+    struct json_object event;
+    struct bytes line = {0};
+    json_object_init(&event);
+    for (; r->left > 0 && answer_next(&rest, &json); r->left--) {
+        bytes_clear(&line);
+        if (answer_parse(json, &event))
+            put_line(&line, &event);
+        ctl_answer_line(o, json, slice_of(line.data, line.size));
+    }
+    bytes_fini(&line);
+    json_object_fini(&event);
+    uint64_t last = answer_u64(&r->admin.fields, "last");
+    if (r->after == AFTER_NEWEST)
+        ctl_note(o, "waiting for notices after number %llu", (unsigned long long)last);
+    r->after = (int64_t)last;
+}
+
+/* --- Asking --- */
+
+static enum ctl_exit
+ask_page(struct reading *r)
+{
+    struct bytes request = {0};
+    struct json_writer w;
+    json_write_begin(&w, &request);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "cmd", r->cmd);
+    json_put_i64(&w, "after", r->after);
+    json_put_u64(&w, "from_ms", r->from_ms);
+    json_put_u64(&w, "to_ms", r->to_ms);
+    if (r->name != NULL)
+        json_put_string(&w, "name", r->name);
+    json_object_end(&w);
+    r->admin.is_for_events = true;
+    enum ctl_exit code = admin_ask(&r->admin, slice_of(request.data, request.size));
+    bytes_fini(&request);
+    return code;
+}
+
+/* Says nothing of a failure, also not as a document of --json. */
+static enum ctl_exit
+try_page(const struct options *o, struct reading *r, bool is_anew)
+{
+    struct options quiet = *o;
+    enum ctl_exit code = CTL_DONE;
+    quiet.is_json = false;
+    ctl_hush(o, true);
+    r->admin.options = &quiet;
+    if (is_anew) {
+        admin_end(&r->admin);
+        code = admin_begin(&r->admin, &quiet);
+    }
+    if (code == CTL_DONE)
+        code = ask_page(r);
+    r->admin.options = o;
+    ctl_hush(o, false);
+    return code;
+}
+
+/* A wrong login stays wrong; all else may be because the cluster is not whole. */
+static bool
+may_pass(enum ctl_exit code)
+{
+    return code == CTL_UNREACHABLE || code == CTL_NO_LEADER || code == CTL_TIMEOUT ||
+           code == CTL_REFUSED;
+}
+
+/* Through a failover, or a restart of the node that is asked. */
+static enum ctl_exit
+next_page(const struct options *o, struct reading *r)
+{
+    if (try_page(o, r, false) == CTL_DONE)
+        return CTL_DONE;
+    uint64_t end_ms = now_monotonic_ms() + 1000 * o->reconnect_secs;
+    uint64_t pause_ms = AGAIN_MS;
+    enum ctl_exit code = CTL_UNREACHABLE;
+    ctl_note_outage(o, o->state->hushed);
+    while (now_monotonic_ms() + pause_ms < end_ms) {
+        (void)poll(NULL, 0, (int)pause_ms);
+        pause_ms = 2 * pause_ms < AGAIN_MOST_MS ? 2 * pause_ms : AGAIN_MOST_MS;
+        code = try_page(o, r, true);
+        if (code == CTL_DONE)
+            return CTL_DONE;
+        if (code == CTL_FAILED) /* what a node says while it stops */
+            code = CTL_UNREACHABLE;
+        if (!may_pass(code))
+            return ctl_fail(o, code, "cannot connect again: %s", o->state->hushed);
+    }
+    return ctl_fail_outage(o, code, o->state->hushed);
+}
+
+static enum ctl_exit
+run(const struct options *o, const char *cmd, const char *name)
+{
+    struct reading r = {.cmd = cmd, .name = name};
+    enum ctl_exit code = read_options(o, &r);
+    if (code != CTL_DONE)
+        return code;
+    code = admin_begin(&r.admin, o);
+    if (code == CTL_DONE)
+        code = ask_page(&r);
+    while (code == CTL_DONE) { /* bound: the events, or whoever reads them */
+        bool has_more = answer_bool(&r.admin.fields, "more");
+        print_page(o, &r);
+        if (ferror(stdout) != 0)
+            code = CTL_FAILED;
+        if (code != CTL_DONE || r.left == 0 || (!has_more && !o->is_follow))
+            break;
+        if (!has_more)
+            (void)poll(NULL, 0, FOLLOW_PAUSE_MS);
+        code = next_page(o, &r);
+    }
+    admin_end(&r.admin);
+    return code;
+}
+
+enum ctl_exit
+ctl_audit(const struct options *o, int argc, char **argv)
+{
+    return run(o, "audit", argc > 0 ? argv[0] : NULL);
+}
+
+enum ctl_exit
+ctl_notices(const struct options *o, int argc, char **argv)
+{
+    return run(o, "notices", argc > 0 ? argv[0] : NULL);
+}

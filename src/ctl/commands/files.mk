@@ -1,0 +1,22 @@
+# The holdfastctl commands that need client-side code.
+noinst_LIBRARIES += src/ctl/commands/libctl_commands.a
+src_ctl_commands_libctl_commands_a_SOURCES = \
+	src/ctl/commands/admin.c src/ctl/commands/admin.h \
+	src/ctl/commands/admin_bulk.c \
+	src/ctl/commands/admin_list.c \
+	src/ctl/commands/admin_remote.c \
+	src/ctl/commands/backup.c \
+	src/ctl/commands/bench.c \
+	src/ctl/commands/cert.c src/ctl/commands/cert.h \
+	src/ctl/commands/cert_commands.c \
+	src/ctl/commands/cert_show.c src/ctl/commands/cert_show.h \
+	src/ctl/commands/cluster.c \
+	src/ctl/commands/commands.h \
+	src/ctl/commands/data.c \
+	src/ctl/commands/events.c \
+	src/ctl/commands/filter.c src/ctl/commands/filter.h \
+	src/ctl/commands/lists.c \
+	src/ctl/commands/pub.c \
+	src/ctl/commands/sub.c \
+	src/ctl/commands/task.c \
+	src/ctl/commands/top.c

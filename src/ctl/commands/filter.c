@@ -1,0 +1,126 @@
+/* Filter: each NAME=VALUE becomes a member of the request. */
+#include "ctl/commands/filter.h"
+
+#include "base/json.h"
+#include "base/text.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* A duration as people write it, "90m"; 0: it is none. */
+static uint64_t
+seconds_of(struct slice text)
+{
+    static const struct {
+        char letter;
+        uint32_t secs;
+    } units[] = {{'s', 1}, {'m', 60}, {'h', 3600}, {'d', 86400}, {'w', 604800}};
+    int64_t number = 0;
+    if (text.size < 2 || text.size > 9 ||
+        json_plain_integer(slice_of(text.data, text.size - 1), &number) != ST_OK ||
+        number < 0)
+        return 0;
+    for (size_t i = 0; i < sizeof units / sizeof units[0]; i++)
+        if (text.data[text.size - 1] == units[i].letter)
+            return (uint64_t)number * units[i].secs;
+    return 0;
+}
+
+static enum ctl_exit
+put_older(const struct options *o, struct slice value, struct bytes *out)
+{
+    char hint[48] = "as older=3600 for an hour";
+    uint64_t meant = seconds_of(value);
+    int64_t secs = 0;
+    if (json_plain_integer(value, &secs) == ST_OK && secs > 0) {
+        bytes_printf(out, ",\"older\":%lld", (long long)secs);
+        return CTL_DONE;
+    }
+    if (meant > 0)
+        (void)snprintf(hint, sizeof hint, "that is older=%llu",
+                       (unsigned long long)meant);
+    return ctl_fail(o, CTL_USAGE, "--filter older=%.*s: whole seconds are wanted, %s",
+                    (int)value.size, (const char *)value.data, hint);
+}
+
+static enum ctl_exit
+put_reason(const struct options *o, struct slice value, struct bytes *out)
+{
+    static const char *const reasons[] = {"nack", "moved", "damaged", "attempts"};
+    for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++) {
+        if (!slice_equal(value, slice_from_text(reasons[i])))
+            continue;
+        bytes_printf(out, ",\"reason\":\"%s\"", reasons[i]);
+        return CTL_DONE;
+    }
+    return ctl_fail(o, CTL_USAGE,
+                    "--filter reason=%.*s: there is reason=nack, reason=moved and "
+                    "reason=damaged",
+                    (int)value.size, (const char *)value.data);
+}
+
+static enum ctl_exit
+put_key(const struct options *o, struct slice value, struct bytes *out)
+{
+    (void)o;
+    bytes_put_text(out, ",\"publisherkey\":\"");
+    json_escape(out, value);
+    bytes_put_u8(out, '"');
+    return CTL_DONE;
+}
+
+static const struct {
+    const char *name;
+    bool is_of_dead; /* only dead letters have it */
+    enum ctl_exit (*put)(const struct options *o,
+                         struct slice value,
+                         struct bytes *out);
+} NAMES[] = {
+    {"older", true, put_older},
+    {"reason", true, put_reason},
+    {"key", false, put_key},
+};
+
+/* One NAME=VALUE; seen has a bit for each name that was there. */
+static enum ctl_exit
+put_pair(const struct options *o,
+         bool is_dead,
+         struct slice pair,
+         unsigned *seen,
+         struct bytes *out)
+{
+    const uint8_t *equals = pair.size > 0 ? memchr(pair.data, '=', pair.size) : NULL;
+    size_t size = equals != NULL ? (size_t)(equals - pair.data) : 0;
+    for (size_t i = 0; i < sizeof NAMES / sizeof NAMES[0]; i++) {
+        if (size + 1 >= pair.size || (NAMES[i].is_of_dead && !is_dead) ||
+            !slice_equal(slice_of(pair.data, size), slice_from_text(NAMES[i].name)))
+            continue;
+        if ((*seen & 1u << i) != 0)
+            return ctl_fail(o, CTL_USAGE, "--filter has %s= twice", NAMES[i].name);
+        *seen |= 1u << i;
+        return NAMES[i].put(o, slice_of(equals + 1, pair.size - size - 1), out);
+    }
+    return ctl_fail(o, CTL_USAGE,
+                    is_dead ? "--filter %.*s: dead letters are chosen by "
+                              "reason=nack|moved|damaged|attempts, older=SECS and "
+                              "key=PUBLISHERKEY, with commas between"
+                            : "--filter %.*s: these messages are chosen by "
+                              "key=PUBLISHERKEY",
+                    (int)pair.size, (const char *)pair.data);
+}
+
+enum ctl_exit
+filter_put(const struct options *o, bool is_dead, struct bytes *out)
+{
+    const char *at = o->filter;
+    unsigned seen = 0;
+    enum ctl_exit code = CTL_DONE;
+    if (at != NULL && !utf8_is_valid(slice_from_text(at)))
+        return ctl_fail(o, CTL_USAGE, "--filter is not UTF-8 text");
+    while (at != NULL && code == CTL_DONE) { /* bound: the filter */
+        size_t size = strcspn(at, ",");
+        code = put_pair(o, is_dead, slice_of(at, size), &seen, out);
+        at = at[size] == ',' ? at + size + 1 : NULL;
+    }
+    return code;
+}

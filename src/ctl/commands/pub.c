@@ -1,0 +1,127 @@
+/* pub: one message, or a line each of standard input, by hand or from a script. Each is
+ * confirmed before the next is sent, so that nothing after a line that failed is stored. */
+#include "base/text.h"
+#include "client/message.h"
+#include "client/publisher.h"
+#include "ctl/commands/commands.h"
+#include "ctl/transport/library.h"
+#include "rpc/error.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct pub {
+    const struct options *o;
+    struct library library;
+    uint64_t count; /* confirmed ones */
+};
+
+static struct holdfast_publication
+publication_of(const struct options *o, struct slice body)
+{
+    struct holdfast_publication m = {
+        .body = body.data, .size = body.size, .is_binary = o->is_binary};
+    if (o->is_copy)
+        return m;
+    if ((o->given & OPT(DURABILITY)) != 0)
+        m.durability = o->durability == 0 ? HOLDFAST_ZERO : (int)o->durability;
+    m.delay_secs = (uint32_t)o->delay_secs;
+    m.priority = (uint32_t)o->priority;
+    m.ttl_secs = (uint32_t)o->ttl_secs;
+    m.key = o->key;
+    m.kind = o->kind;
+    m.topic = o->topic;
+    return m;
+}
+
+void
+publish_text(const struct options *o,
+             const char *cmd,
+             struct slice body,
+             struct bytes *out)
+{
+    const struct holdfast_publication m = publication_of(o, body);
+    struct json_writer w;
+    json_write_begin(&w, out);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "cmd", cmd);
+    message_put(&w, &m);
+    json_object_end(&w);
+}
+
+/* The id, or how many got a copy; with --json as the queue has said it. */
+static void
+print_receipt(const struct options *o, const struct holdfast_receipt *receipt)
+{
+    char text[HOLDFAST_ID_SIZE];
+    char json[128];
+    if (o->is_copy) {
+        (void)snprintf(text, sizeof text, "%u", receipt->subscribers);
+        (void)snprintf(json, sizeof json,
+                       "{\"status\":\"Success.\",\"subscribers\":%s}", text);
+    } else {
+        (void)snprintf(text, sizeof text, "%s", receipt->id);
+        (void)snprintf(json, sizeof json, "{\"id\":\"%s\",\"status\":\"Success.\"}",
+                       text);
+    }
+    ctl_answer_line(o, slice_from_text(json), slice_from_text(text));
+}
+
+static enum ctl_exit
+publish_body(struct pub *p, struct slice body)
+{
+    struct holdfast_publication m = publication_of(p->o, body);
+    struct holdfast_receipt receipt;
+    struct holdfast_error error;
+    if (!p->o->is_binary && !utf8_is_valid(body))
+        return ctl_fail(p->o, CTL_USAGE, "the body is not UTF-8 text: use --binary");
+    int failure = holdfast_publish(p->library.client, &m, &receipt, &error);
+    if (failure == 0) {
+        print_receipt(p->o, &receipt);
+        p->count++;
+        return CTL_DONE;
+    }
+    enum ctl_exit code = library_fail(&p->library, &error);
+    if (failure == HOLDFAST_TIMEOUT)
+        ctl_note(p->o, "whether the last message was published is not known");
+    return code;
+}
+
+/* Says where it ended, so that the rest can be published later. */
+static enum ctl_exit
+publish_lines(struct pub *p)
+{
+    char *line = NULL;
+    size_t capacity = 0;
+    ssize_t size;
+    enum ctl_exit code = CTL_DONE;
+    while (code == CTL_DONE && (size = getline(&line, &capacity, stdin)) >= 0) {
+        if (size > 0 && line[size - 1] == '\n')
+            size--;
+        code = publish_body(p, slice_of(line, (size_t)size));
+    }
+    free(line);
+    if (code != CTL_DONE)
+        ctl_note(p->o, "line %llu is not confirmed%s", (unsigned long long)p->count + 1,
+                 p->count > 0 ? "; those before it are" : "");
+    return code;
+}
+
+enum ctl_exit
+ctl_pub(const struct options *o, int argc, char **argv)
+{
+    struct pub p = {.o = o};
+    struct holdfast_error error;
+    uint64_t count = o->count == 0 ? 1 : o->count;
+    enum ctl_exit code = library_open(&p.library, o, "publisher");
+    if (code == CTL_DONE && publisher_log_in(p.library.client, &error) != 0)
+        code = library_fail(&p.library, &error); /* before anybody types a line */
+    if (code == CTL_DONE && (argc == 0 || strcmp(argv[0], "-") == 0))
+        code = publish_lines(&p);
+    else
+        for (uint64_t i = 0; i < count && code == CTL_DONE; i++)
+            code = publish_body(&p, slice_from_text(argv[0]));
+    (void)holdfast_close(p.library.client, NULL); /* nothing is pending */
+    return code;
+}

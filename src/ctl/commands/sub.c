@@ -1,0 +1,92 @@
+/* sub: prints messages and acknowledges them, for as long as somebody wants them. */
+#include "base/text.h"
+#include "ctl/cli/interrupt.h"
+#include "ctl/commands/commands.h"
+#include "ctl/transport/library.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+struct sub {
+    struct library library;
+    uint64_t printed;
+    enum ctl_exit code;
+};
+
+/* False: standard output did not take it. */
+static bool
+print_message(const struct options *o, const struct holdfast_message *m)
+{
+    struct slice line =
+        o->is_json ? slice_from_text(m->json) : slice_of(m->body, m->size);
+    struct bytes encoded = {0};
+    if (!o->is_json && m->is_binary && !o->is_binary && m->size > 0) {
+        base64_encode(line, bytes_extend(&encoded, base64_encoded_size(line.size)));
+        line = slice_of(encoded.data, encoded.size);
+    }
+    (void)fwrite(line.data, 1, line.size, stdout);
+    (void)fputc('\n', stdout);
+    bytes_fini(&encoded);
+    return fflush(stdout) == 0 && !ferror(stdout);
+}
+
+/* What is kept goes back to the queue when this ends. */
+static enum holdfast_verdict
+message_cb(struct holdfast_message *m, void *context)
+{
+    struct sub *s = context;
+    const struct options *o = s->library.o;
+    if (s->code != CTL_DONE || interrupt_came())
+        return HOLDFAST_KEEP;
+    if (!print_message(o, m)) {
+        s->code = ctl_fail(o, CTL_FAILED,
+                           "standard output: %s: the message is not acknowledged",
+                           strerror(errno));
+        holdfast_stop(s->library.client);
+        return HOLDFAST_KEEP;
+    }
+    s->printed++;
+    return o->has_no_ack ? HOLDFAST_KEEP : HOLDFAST_ACK;
+}
+
+static enum ctl_exit
+consume(struct sub *s, const struct options *o)
+{
+    const struct holdfast_consume_options options = {
+        .capacity = (uint32_t)o->capacity,
+        .max_messages = o->count,
+        .idle_timeout_ms = o->count != 0 ? (uint32_t)o->timeout_secs * 1000 : 0,
+    };
+    struct holdfast_error error;
+    int failure = holdfast_consume(s->library.client, &options, message_cb, s, &error);
+    if (s->code != CTL_DONE)
+        return s->code;
+    if (failure != 0)
+        return library_fail(&s->library, &error);
+    if (s->library.is_broken && interrupt_came())
+        return library_fail_outage(&s->library);
+    if (s->printed < o->count && !interrupt_came())
+        return ctl_fail(o, CTL_TIMEOUT, "no message in time");
+    return CTL_DONE;
+}
+
+enum ctl_exit
+ctl_sub(const struct options *o, int argc, char **argv)
+{
+    struct sub s = {.code = CTL_DONE};
+    (void)argc;
+    (void)argv;
+    if (o->has_no_ack && o->count > o->capacity)
+        return ctl_fail(o, CTL_USAGE,
+                        "with --no-ack all are held: --count up to --capacity");
+    enum ctl_exit code = library_open(&s.library, o, "subscriber");
+    if (code != CTL_DONE)
+        return code;
+    interrupt_stops(s.library.client);
+    interrupt_catch();
+    code = consume(&s, o);
+    interrupt_stops(NULL);
+    (void)holdfast_close(s.library.client, NULL); /* consume has told what is undone */
+    return code;
+}

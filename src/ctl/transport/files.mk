@@ -1,0 +1,12 @@
+# The ways in which holdfastctl reaches a node.
+noinst_LIBRARIES += src/ctl/transport/libctl_transport.a
+src_ctl_transport_libctl_transport_a_SOURCES = \
+	src/ctl/transport/access_key.c src/ctl/transport/access_key.h \
+	src/ctl/transport/context.c src/ctl/transport/context.h \
+	src/ctl/transport/holdfastd.c src/ctl/transport/holdfastd.h \
+	src/ctl/transport/https.c src/ctl/transport/https.h \
+	src/ctl/transport/library.c src/ctl/transport/library.h \
+	src/ctl/transport/login.c src/ctl/transport/login.h \
+	src/ctl/transport/login_file.c src/ctl/transport/login_file.h \
+	src/ctl/transport/socket.c src/ctl/transport/socket.h \
+	src/ctl/transport/target.c src/ctl/transport/target.h

@@ -1,0 +1,113 @@
+/* Library: an outage is told once, however many attempts it takes. */
+#include "ctl/transport/library.h"
+
+#include "client/client.h"
+#include "ctl/cli/exit.h"
+#include "ctl/cli/interrupt.h"
+#include "ctl/transport/login.h"
+
+#define CLOSE_MS   2000
+#define SILENCE_MS 4000 /* holdfast-protocol(7), "Silence": three heartbeats */
+
+static void
+listener_cb(enum holdfast_event event, const struct holdfast_error *why, void *context)
+{
+    struct library *l = context;
+    switch (event) {
+    case HOLDFAST_CONNECTED:
+        if (atomic_exchange(&l->is_broken, false))
+            ctl_note(l->o, "connected again");
+        break;
+    case HOLDFAST_DISCONNECTED:
+        if (why->code != HOLDFAST_TOO_LARGE && !atomic_exchange(&l->is_broken, true))
+            ctl_note_outage(l->o, why->reason);
+        break;
+    case HOLDFAST_SESSION_LOST:
+        ctl_note(l->o, "%s", why->reason);
+        break;
+    }
+}
+
+/* Takes ws. */
+static enum ctl_exit
+adopt(struct library *l, const struct login_target *t, struct wsclient *ws)
+{
+    const struct options *o = l->o;
+    const struct holdfast_login login = {t->login.username, t->login.password};
+    const struct holdfast_options options = {
+        .urls = t->place.url,
+        .ca = t->place.ca,
+        .host = t->place.host,
+        .publisher = login,
+        .subscriber = login,
+        .is_copy = o->is_copy,
+        /* To the library 0 is for ever. */
+        .outage_timeout_ms =
+            o->reconnect_secs != 0 ? (uint32_t)o->reconnect_secs * 1000 : 1,
+        .answer_timeout_ms = (uint32_t)o->timeout_secs * 1000,
+        .close_timeout_ms = CLOSE_MS,
+        .heartbeat_ms = SILENCE_MS / 3,
+        .listener = listener_cb,
+        .listener_context = l,
+    };
+    struct holdfast_error error;
+    if (client_create(&options, &l->client, &error) != 0) {
+        wsclient_free(ws);
+        return library_fail(l, &error);
+    }
+    l->client->has_flags = true;
+    l->client->adopted = ws;
+    l->client->turn = t->turn;
+    return CTL_DONE;
+}
+
+enum ctl_exit
+library_open(struct library *l, const struct options *o, const char *role)
+{
+    struct login_target t = {.role = role};
+    struct wsclient *ws = NULL;
+    *l = (struct library){.o = o};
+    enum ctl_exit code = login_reach(o, &t, &ws);
+    if (code == CTL_DONE)
+        code = adopt(l, &t, ws);
+    login_target_fini(&t);
+    return code;
+}
+
+enum ctl_exit
+library_fail_outage(struct library *l)
+{
+    client_lock(l->client);
+    enum ctl_exit code = exit_of_connect(l->client->last_status);
+    struct holdfast_error last = l->client->last_failure;
+    client_unlock(l->client);
+    if (interrupt_came())
+        return ctl_fail(l->o, code, "ended while there was no connection: %s",
+                        last.reason);
+    return ctl_fail_outage(l->o, code, last.reason);
+}
+
+enum ctl_exit
+library_fail(struct library *l, const struct holdfast_error *error)
+{
+    switch (error->code) {
+    case HOLDFAST_TIMEOUT:
+        return l->is_broken ? library_fail_outage(l)
+                            : ctl_fail(l->o, CTL_TIMEOUT, "%s", error->reason);
+    case HOLDFAST_UNCERTAIN:
+        return ctl_fail(l->o, CTL_TIMEOUT, "%s", error->reason);
+    case HOLDFAST_CONNECTION:
+        return ctl_fail(l->o, CTL_UNREACHABLE, "no reply to the login: %s",
+                        error->reason);
+    case HOLDFAST_TOO_LARGE:
+        return ctl_fail(l->o, CTL_REFUSED, "refused (close code %d): %s",
+                        WSCLIENT_TOO_LONG, error->reason);
+    case HOLDFAST_INVALID:
+        return ctl_fail(l->o, CTL_USAGE, "%s", error->reason);
+    case HOLDFAST_SYSTEM:
+        return ctl_fail(l->o, CTL_FAILED, "%s", error->reason);
+    default:
+        return ctl_fail_code(l->o, (uint16_t)error->code,
+                             slice_from_text(error->reason));
+    }
+}

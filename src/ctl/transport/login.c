@@ -1,0 +1,205 @@
+/* Login: first the place, then who asks, then the connection; each is looked for in the
+ * order that login_connect() promises. */
+#include "ctl/transport/login.h"
+
+#include "base/text.h"
+#include "client/connect.h"
+#include "ctl/cli/answer.h"
+#include "ctl/cli/exit.h"
+#include "ctl/transport/login_file.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <termios.h>
+#include <unistd.h>
+
+/* A line from the terminal; false at its end. */
+static bool
+ask(const char *what, bool is_secret, char *out, size_t size)
+{
+    struct termios old;
+    bool has_old = is_secret && tcgetattr(STDIN_FILENO, &old) == 0;
+    (void)fprintf(stderr, "%s: ", what);
+    (void)fflush(stderr);
+    if (has_old) {
+        struct termios quiet = old;
+        quiet.c_lflag &= ~(tcflag_t)ECHO;
+        (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &quiet);
+    }
+    bool is_read = fgets(out, (int)size, stdin) != NULL;
+    if (has_old) {
+        (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &old);
+        (void)fputc('\n', stderr);
+    }
+    if (!is_read)
+        return false;
+    out[strcspn(out, "\n")] = '\0';
+    return out[0] != '\0';
+}
+
+/* From a prompt, once a run. */
+static enum ctl_exit
+login_from_prompt(const struct options *o, const char *role, struct login *login)
+{
+    struct ctl_state *s = o->state;
+    if (s->password[0] == '\0') {
+        if (isatty(STDIN_FILENO) == 0 || isatty(STDERR_FILENO) == 0)
+            return ctl_fail(
+                o, CTL_USAGE,
+                "no login for the role %s: give --login-file, --context, or "
+                "HOLDFAST_USERNAME and HOLDFAST_PASSWORD",
+                role);
+        if (login->username[0] != '\0')
+            (void)snprintf(s->username, sizeof s->username, "%s", login->username);
+        else if (!ask("Username", false, s->username, sizeof s->username))
+            return ctl_fail(o, CTL_USAGE, "no user name was given");
+        if (!ask("Password", true, s->password, sizeof s->password))
+            return ctl_fail(o, CTL_USAGE, "no password was given");
+    }
+    (void)snprintf(login->username, sizeof login->username, "%s", s->username);
+    (void)snprintf(login->password, sizeof login->password, "%s", s->password);
+    return CTL_DONE;
+}
+
+static enum ctl_exit
+find_login(const struct options *o, const char *role, struct login_target *t)
+{
+    const char *username = getenv("HOLDFAST_USERNAME");
+    const char *password = getenv("HOLDFAST_PASSWORD");
+    struct slice kept =
+        slice_of(t->place.context.logins.data, t->place.context.logins.size);
+    if (o->login_file != NULL)
+        return login_of_file(o, o->login_file, role, &t->login);
+    if (o->context != NULL && login_of_role(kept, role, &t->login))
+        return CTL_DONE;
+    if (username != NULL && username[0] != '\0') {
+        (void)snprintf(t->login.username, sizeof t->login.username, "%s", username);
+        if (password == NULL || password[0] == '\0')
+            return login_from_prompt(o, role, &t->login);
+        (void)snprintf(t->login.password, sizeof t->login.password, "%s", password);
+        return CTL_DONE;
+    }
+    if (kept.size > 0 && login_of_role(kept, role, &t->login))
+        return CTL_DONE;
+    return login_from_prompt(o, role, &t->login);
+}
+
+static enum ctl_exit
+find_place(const struct options *o, struct login_target *t)
+{
+    enum ctl_exit code = place_find(o, &t->place);
+    if (code == CTL_DONE && t->place.url == NULL)
+        return ctl_fail(
+            o, CTL_USAGE,
+            "where is the queue? Give --url, --context or HOLDFAST_URL; what "
+            "administrators ask, root can ask a node (--socket)");
+    return code;
+}
+
+void
+login_put_place(const struct options *o, struct bytes *out)
+{
+    struct login_target t = {.role = NULL};
+    enum ctl_exit code = find_place(o, &t);
+    if (code == CTL_DONE && t.place.context.name[0] != '\0')
+        bytes_printf(out, "the queue of the context %s", t.place.context.name);
+    else if (code == CTL_DONE)
+        bytes_printf(out, "the queue at %s",
+                     t.place.host != NULL ? t.place.host : t.place.url);
+    place_fini(&t.place);
+}
+
+static enum ctl_exit
+log_in(struct wsclient *c,
+       const struct options *o,
+       const struct login_target *t,
+       const char *extra)
+{
+    struct bytes text = {.is_secret = true};
+    struct json_writer w;
+    struct slice reply;
+    struct json_object parsed;
+    const char *role = t->role;
+    bool is_copy = o->is_copy && strcmp(role, "admin") != 0;
+    json_write_begin(&w, &text);
+    json_object_begin(&w, NULL);
+    login_put(&w, &t->login, role, is_copy);
+    bytes_put_text(&text, extra);
+    json_object_end(&w);
+    wsclient_send(c, slice_of(text.data, text.size), true);
+    bytes_fini(&text);
+    enum status st = wsclient_wait(c, o->timeout_secs * 1000, &reply);
+    if (st != ST_OK)
+        return ctl_fail_reply(o, st, wsclient_close_code(c), "no reply to the login");
+    json_object_init(&parsed);
+    enum ctl_exit code = CTL_DONE;
+    if (!answer_parse(reply, &parsed))
+        code = ctl_fail(o, CTL_FAILED, "the reply to the login cannot be read");
+    else if (answer_code(&parsed) != 0)
+        code = ctl_fail_refused(o, &parsed);
+    json_object_fini(&parsed);
+    return code;
+}
+
+static enum ctl_exit
+connect_to(const struct options *o,
+           struct login_target *t,
+           struct wsclient **ret_client)
+{
+    struct bytes why = {0};
+    const struct connect_options options = {
+        .urls = t->place.url,
+        .ca = t->place.ca,
+        .host = t->place.host,
+        .timeout_ms = o->timeout_secs * 1000,
+        .turn = &t->turn,
+        .has_flags = true,
+    };
+    enum ctl_exit code = place_check(o, &t->place);
+    if (code != CTL_DONE)
+        return code;
+    enum status st = connect_any(&options, &why, ret_client);
+    if (st != ST_OK)
+        code = ctl_fail(o, exit_of_connect(st), "%.*s", (int)why.size,
+                        (const char *)why.data);
+    bytes_fini(&why);
+    return code;
+}
+
+enum ctl_exit
+login_reach(const struct options *o,
+            struct login_target *t,
+            struct wsclient **ret_client)
+{
+    enum ctl_exit code = find_place(o, t);
+    if (code == CTL_DONE)
+        code = find_login(o, t->role, t);
+    return code == CTL_DONE ? connect_to(o, t, ret_client) : code;
+}
+
+void
+login_target_fini(struct login_target *t)
+{
+    place_fini(&t->place);
+    explicit_bzero(&t->login, sizeof t->login);
+}
+
+enum ctl_exit
+login_connect(const struct options *o,
+              const char *role,
+              const char *extra,
+              struct wsclient **ret_client)
+{
+    struct login_target t = {.role = role};
+    struct wsclient *c = NULL;
+    enum ctl_exit code = login_reach(o, &t, &c);
+    if (code == CTL_DONE)
+        code = log_in(c, o, &t, extra);
+    login_target_fini(&t);
+    if (code == CTL_DONE)
+        *ret_client = c;
+    else
+        wsclient_free(c);
+    return code;
+}

@@ -1,0 +1,190 @@
+/* Login file: mistakes in it are named, because people write such files by hand. */
+#include "ctl/transport/login_file.h"
+
+#include "ctl/cli/answer.h"
+#include "ctl/cli/exit.h"
+
+#include <string.h>
+
+/* --- What is wrong with a file --- */
+
+static const char *const FIELDS[] = {"username", "password", "role"};
+
+static bool
+is_field(struct slice key)
+{
+    for (size_t i = 0; i < sizeof FIELDS / sizeof FIELDS[0]; i++)
+        if (slice_equal(key, slice_from_text(FIELDS[i])))
+            return true;
+    return false;
+}
+
+static bool
+is_role(struct slice key)
+{
+    for (size_t i = 0; i < LOGIN_ROLES; i++)
+        if (slice_equal(key, slice_from_text(login_role(i))))
+            return true;
+    return false;
+}
+
+/* role: as the file names it. */
+static void
+find_missing(struct slice role, const struct json_object *login, struct bytes *why)
+{
+    for (size_t i = 0; i < 2 && why->size == 0; i++)
+        if (json_find(login, FIELDS[i]) == NULL)
+            bytes_printf(why, "the login of the %.*s has no %s", (int)role.size,
+                         (const char *)role.data, FIELDS[i]);
+}
+
+/* {"username":..,"password":..} of a role. */
+static void
+find_in_login(struct slice role, struct slice text, struct bytes *why)
+{
+    struct json_object o;
+    json_object_init(&o);
+    if (!answer_parse(text, &o))
+        o.count = 0;
+    for (size_t i = 0; i < o.count && why->size == 0; i++)
+        if (!is_field(o.members[i].key))
+            bytes_printf(why,
+                         "the login of the %.*s has '%.*s': username and password are "
+                         "wanted",
+                         (int)role.size, (const char *)role.data,
+                         (int)o.members[i].key.size,
+                         (const char *)o.members[i].key.data);
+    find_missing(role, &o, why);
+    json_object_fini(&o);
+}
+
+/* A mistyped role or field anywhere in text, a JSON object as login_of_role() takes it:
+ * true, and one line in why. Texts beside the logins (the queue's name, its host) do not
+ * matter. */
+static bool
+find_fault(struct slice text, struct bytes *why)
+{
+    struct json_object o;
+    struct json_object inner;
+    json_object_init(&o);
+    json_object_init(&inner);
+    const struct json_object *logins = &o;
+    const struct json_member *m =
+        answer_parse(text, &o) ? json_find(&o, "logins") : NULL;
+    if (m != NULL && answer_parse(m->value, &inner))
+        logins = &inner;
+    for (size_t i = 0; i < logins->count && why->size == 0; i++) {
+        m = &logins->members[i];
+        if (m->type != JSON_OBJECT)
+            continue;
+        if (is_role(m->key))
+            find_in_login(m->key, m->value, why);
+        else
+            bytes_printf(why,
+                         "'%.*s' is no role: there are publisher, subscriber and admin",
+                         (int)m->key.size, (const char *)m->key.data);
+    }
+    m = json_find(&o, "role"); /* one login, among other texts */
+    if (m != NULL && why->size == 0)
+        find_missing(m->value, &o, why);
+    json_object_fini(&inner);
+    json_object_fini(&o);
+    return why->size > 0;
+}
+
+/* The roles that text has logins of, with commas between. */
+static void
+put_roles(struct slice text, struct bytes *out)
+{
+    struct login login;
+    for (size_t i = 0; i < LOGIN_ROLES; i++)
+        if (login_of_role(text, login_role(i), &login))
+            bytes_printf(out, "%s%s", out->size > 0 ? ", " : "", login_role(i));
+    explicit_bzero(&login, sizeof login);
+}
+
+/* --- Files --- */
+
+static enum ctl_exit
+read_file(const struct options *o, const char *path, struct bytes *out)
+{
+    enum status st = login_read_file(path, out);
+    if (st == ST_IO)
+        return ctl_fail_file(o, path);
+    struct bytes why = {0};
+    enum ctl_exit code = CTL_DONE;
+    if (st != ST_OK)
+        code = ctl_fail(o, CTL_FAILED,
+                        "%s: there is no login in it: what 'queue create' or "
+                        "'login rotate' printed is wanted",
+                        path);
+    else if (find_fault(slice_of(out->data, out->size), &why))
+        code = ctl_fail(o, CTL_FAILED, "%s: %.*s", path, (int)why.size,
+                        (const char *)why.data);
+    bytes_fini(&why);
+    return code;
+}
+
+/* Those of text, and of old what text has none for. False: there is none in text. */
+static bool
+merge(struct slice text, struct slice old, struct bytes *out)
+{
+    struct login login;
+    struct json_writer w;
+    bool is_found = false;
+    json_write_begin(&w, out);
+    json_object_begin(&w, NULL);
+    for (size_t i = 0; i < LOGIN_ROLES; i++) {
+        bool is_new = login_of_role(text, login_role(i), &login);
+        is_found |= is_new;
+        if (!is_new && !login_of_role(old, login_role(i), &login))
+            continue;
+        json_object_begin(&w, login_role(i));
+        json_put_string(&w, "username", login.username);
+        json_put_string(&w, "password", login.password);
+        json_object_end(&w);
+    }
+    json_object_end(&w);
+    explicit_bzero(&login, sizeof login);
+    return is_found;
+}
+
+enum ctl_exit
+login_merge_file(const struct options *o, const char *path, struct bytes *logins)
+{
+    struct bytes text = {0};
+    struct bytes merged = {.is_secret = true};
+    enum ctl_exit code = read_file(o, path, &text);
+    if (code == CTL_DONE && !merge(slice_of(text.data, text.size),
+                                   slice_of(logins->data, logins->size), &merged))
+        code = ctl_fail(o, CTL_USAGE, "%s: no login in it", path);
+    if (code == CTL_DONE) {
+        bytes_fini(logins);
+        *logins = merged;
+    } else {
+        bytes_fini(&merged);
+    }
+    bytes_fini(&text);
+    return code;
+}
+
+enum ctl_exit
+login_of_file(const struct options *o,
+              const char *path,
+              const char *role,
+              struct login *ret_login)
+{
+    struct bytes text = {0};
+    enum ctl_exit code = read_file(o, path, &text);
+    struct bytes roles = {0};
+    struct slice whole = slice_of(text.data, text.size);
+    if (code == CTL_DONE && !login_of_role(whole, role, ret_login)) {
+        put_roles(whole, &roles);
+        code = ctl_fail(o, CTL_USAGE, "%s: no login for the role %s in it%s%.*s", path,
+                        role, roles.size > 0 ? ", but for " : "", (int)roles.size,
+                        (const char *)roles.data);
+    }
+    bytes_fini(&roles);
+    bytes_fini(&text);
+    return code;
+}

@@ -1,0 +1,334 @@
+/* The control socket's client: a request is the command's words with those options that
+ * are for the node; an answer is one line of JSON. */
+#include "ctl/transport/socket.h"
+
+#include "base/json.h"
+#include "base/text.h"
+#include "ctl/cli/answer.h"
+#include "ctl/cli/progress.h"
+#include "ctl/transport/https.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#define REPLY_MAX  (16u << 20)
+#define READ_BYTES (256u << 10)
+
+static int
+dial(const char *path)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    if (strlen(path) >= sizeof address.sun_path) {
+        errno = ENAMETOOLONG;
+        return -1;
+    }
+    memcpy(address.sun_path, path, strlen(path) + 1);
+    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd >= 0 && connect(fd, (struct sockaddr *)&address, sizeof address) != 0) {
+        int error = errno;
+        (void)close(fd);
+        errno = error;
+        return -1;
+    }
+    return fd;
+}
+
+static enum status
+send_request(int fd, const struct bytes *request)
+{
+    size_t sent = 0;
+    while (sent < request->size) { /* bound: the request */
+        ssize_t n = send(fd, request->data + sent, request->size - sent, MSG_NOSIGNAL);
+        if (n <= 0)
+            return ST_CLOSED;
+        sent += (size_t)n;
+    }
+    return ST_OK;
+}
+
+bool
+control_is_progress(const struct bytes *b)
+{
+    static const char begin[] = "{\"progress\":";
+    return b->size >= sizeof begin - 1 && memcmp(b->data, begin, sizeof begin - 1) == 0;
+}
+
+/* Shows such lines, and takes them away. */
+static void
+take_progress(struct bytes *reply, struct progress *progress)
+{
+    const uint8_t *end;
+    while (control_is_progress(reply) &&
+           (end = memchr(reply->data, '\n', reply->size)) != NULL) {
+        size_t size = (size_t)(end + 1 - reply->data);
+        struct json_object o;
+        json_object_init(&o);
+        if (answer_parse(slice_of(reply->data, size), &o) &&
+            answer_parse(json_find(&o, "progress")->value, &o))
+            ctl_progress_update(progress, answer_u64(&o, "bytes"),
+                                answer_u64(&o, "total_bytes"));
+        json_object_fini(&o);
+        reply->size -= size;
+        memmove(reply->data, end + 1, reply->size);
+    }
+}
+
+enum status
+control_read(const struct options *o, struct control_call *call, struct bytes *out)
+{
+    uint64_t timeout_ms = (o->timeout_secs + 1) * 1000;
+    if (call->https != NULL)
+        return https_read(call->https, timeout_ms, out);
+    struct pollfd p = {.fd = call->fd, .events = POLLIN};
+    if (poll(&p, 1, (int)timeout_ms) <= 0)
+        return ST_TIMEOUT;
+    bytes_reserve(out, READ_BYTES);
+    ssize_t n = recv(call->fd, out->data + out->size, READ_BYTES, 0);
+    if (n <= 0)
+        return ST_CLOSED;
+    out->size += (size_t)n;
+    return ST_OK;
+}
+
+void
+control_end(struct control_call *call)
+{
+    if (call->has_socket)
+        (void)close(call->fd);
+    https_free(call->https);
+    *call = (struct control_call){.https = NULL};
+}
+
+static enum status
+receive_reply(const struct options *o,
+              struct control_call *call,
+              struct progress *progress,
+              struct bytes *reply)
+{
+    while (reply->size == 0 || reply->data[reply->size - 1] != '\n') {
+        enum status st =
+            reply->size > REPLY_MAX ? ST_CLOSED : control_read(o, call, reply);
+        if (st != ST_OK)
+            return st;
+        take_progress(reply, progress);
+    }
+    return ST_OK;
+}
+
+void
+control_answer_fini(struct control_answer *a)
+{
+    bytes_fini(&a->json);
+    bytes_fini(&a->text);
+}
+
+/* {"exit":N,"json":{...},"text":"..."} taken apart. */
+enum status
+control_read_answer(struct slice line, struct control_answer *a)
+{
+    struct json_object parsed;
+    int64_t code = CTL_FAILED;
+    enum status st = ST_INVALID;
+    json_object_init(&parsed);
+    if (utf8_is_valid(line) && json_parse(&parsed, line) == JSON_IS_OBJECT) {
+        const struct json_member *exit = json_find(&parsed, "exit");
+        const struct json_member *json = json_find(&parsed, "json");
+        const struct json_member *words = json_find(&parsed, "text");
+        if (exit != NULL && json_whole(exit->value, &code) == ST_OK && words != NULL &&
+            json_unescape(words->value, &a->text) == ST_OK) {
+            a->exit = (enum ctl_exit)code;
+            if (json != NULL)
+                bytes_put_slice(&a->json, json->value);
+            const struct json_member *stream = json_find(&parsed, "stream");
+            int64_t bytes = 0;
+            a->has_stream =
+                stream != NULL && json_whole(stream->value, &bytes) == ST_OK;
+            a->stream_bytes = (uint64_t)bytes;
+            st = ST_OK;
+        }
+    }
+    json_object_fini(&parsed);
+    return st;
+}
+
+/* The options given that are for the node, as words. */
+static void
+put_options(const struct options *o, struct json_writer *w)
+{
+    char text[64];
+    for (int i = 0; i < OPTION_IDS; i++) {
+        const struct option_info *info = option_info((enum option_id)i);
+        const void *field = (const char *)o + info->offset;
+        if (info->reach != OPTION_REACH_NODE || (o->given & UINT64_C(1) << i) == 0)
+            continue;
+        (void)snprintf(text, sizeof text, "--%s", info->name);
+        json_put_string(w, NULL, text);
+        if (info->type == OPTION_TYPE_NUMBER) {
+            (void)snprintf(text, sizeof text, "%llu",
+                           (unsigned long long)*(const uint64_t *)field);
+            json_put_string(w, NULL, text);
+        } else if (info->type != OPTION_TYPE_FLAG) {
+            json_put_string(w, NULL, *(const char *const *)field);
+        }
+    }
+}
+
+static void
+put_request(const struct options *o,
+            int argc,
+            const char *const *argv,
+            struct bytes *out)
+{
+    struct json_writer w;
+    json_write_begin(&w, out);
+    json_object_begin(&w, NULL);
+    json_array_begin(&w, "argv");
+    for (int i = 0; i < argc; i++)
+        json_put_string(&w, NULL, argv[i]);
+    put_options(o, &w);
+    json_array_end(&w);
+    json_object_end(&w);
+    bytes_put_u8(out, '\n');
+}
+
+static const char *
+socket_path(const struct options *o)
+{
+    return o->socket != NULL ? o->socket : "/run/holdfast/control.sock";
+}
+
+bool
+control_is_there(const struct options *o)
+{
+    return access(socket_path(o), W_OK) == 0;
+}
+
+/* By errno. The advice stands first, and the file with its cause last. */
+static enum ctl_exit
+refuse_socket(const struct options *o, const char *path)
+{
+    int error = errno;
+    if (error == EACCES || error == EPERM)
+        return ctl_fail(
+            o, CTL_DENIED,
+            "only root and the group of the control socket may ask this node "
+            "(sudo): %s: %s",
+            path, strerror(error));
+    return ctl_fail(
+        o, CTL_UNREACHABLE,
+        "no node answers here: holdfastd does not run, or its control-socket "
+        "is another one (--socket); --url https://HOST:PORT asks one elsewhere: %s: %s",
+        path, strerror(error));
+}
+
+static enum ctl_exit
+ask_socket(const struct options *o,
+           const struct bytes *request,
+           struct control_call *ret_call)
+{
+    const char *path = socket_path(o);
+    int fd = dial(path);
+    if (fd < 0)
+        return refuse_socket(o, path);
+    if (send_request(fd, request) != ST_OK) {
+        (void)close(fd);
+        return ctl_fail(o, CTL_UNREACHABLE, "%s: the node hung up", path);
+    }
+    *ret_call = (struct control_call){.has_socket = true, .fd = fd};
+    return CTL_DONE;
+}
+
+enum ctl_exit
+control_begin(const struct options *o,
+              int argc,
+              const char *const *argv,
+              struct control_call *ret_call)
+{
+    struct bytes request = {0};
+    for (int i = 0; i < argc; i++)
+        if (!utf8_is_valid(slice_from_text(argv[i])))
+            return ctl_fail(o, CTL_USAGE, "the argument %d is not UTF-8 text", i + 1);
+    put_request(o, argc, argv, &request);
+    enum ctl_exit code =
+        o->state->https != NULL
+            ? https_post(o, slice_of(request.data, request.size), &ret_call->https)
+            : ask_socket(o, &request, ret_call);
+    bytes_fini(&request);
+    return code;
+}
+
+enum ctl_exit
+control_ask(const struct options *o,
+            int argc,
+            const char *const *argv,
+            struct control_answer *ret_answer)
+{
+    if (o->state->ask_cb != NULL)
+        return o->state->ask_cb(o, argc, argv, ret_answer);
+    struct control_call call = {.https = NULL};
+    struct bytes reply = {0};
+    struct control_answer answer = {.exit = CTL_FAILED};
+    enum ctl_exit code = control_begin(o, argc, argv, &call);
+    if (code != CTL_DONE)
+        return code;
+    struct progress progress;
+    ctl_progress_begin(&progress, argv[0], PROGRESS_BYTES);
+    enum status st = receive_reply(o, &call, &progress, &reply);
+    ctl_progress_end(&progress);
+    const char *node = call.https != NULL ? o->state->https->name : socket_path(o);
+    if (st == ST_TIMEOUT)
+        code = ctl_fail(o, CTL_TIMEOUT, "%s: the node does not answer", node);
+    else if (st != ST_OK)
+        code = ctl_fail(o, CTL_UNREACHABLE, "%s: the node hung up", node);
+    else if (control_read_answer(slice_of(reply.data, reply.size), &answer) != ST_OK)
+        code = ctl_fail(o, CTL_FAILED, "the node's answer cannot be read");
+    bytes_fini(&reply);
+    control_end(&call);
+    if (code == CTL_DONE)
+        *ret_answer = answer;
+    else
+        control_answer_fini(&answer);
+    return code;
+}
+
+/* A node does not know a command that this program does. */
+static bool
+is_unknown(const struct control_answer *a)
+{
+    static const char begin[] = "there is no command";
+    return a->exit == CTL_USAGE && a->text.size >= sizeof begin &&
+           memcmp(a->text.data, begin, sizeof begin - 1) == 0;
+}
+
+enum ctl_exit
+control_print(const struct options *o, const struct control_answer *a)
+{
+    if (is_unknown(a))
+        return ctl_fail(o, CTL_REFUSED,
+                        "the node that was asked, or the one that leads, runs an older "
+                        "version, which cannot do this: upgrade all nodes first");
+    if (a->exit != CTL_DONE)
+        (void)ctl_fail(o, a->exit, "%.*s", (int)a->text.size,
+                       (const char *)a->text.data);
+    if (a->exit == CTL_DONE || (o->is_json && a->json.size > 0))
+        ctl_answer(o, slice_of(a->json.data, a->json.size),
+                   slice_of(a->text.data, a->text.size));
+    return a->exit;
+}
+
+enum ctl_exit
+ctl_control(const struct options *o, int argc, const char *const *argv)
+{
+    struct control_answer answer;
+    enum ctl_exit code = control_ask(o, argc, argv, &answer);
+    if (code != CTL_DONE)
+        return code;
+    code = control_print(o, &answer);
+    control_answer_fini(&answer);
+    return code;
+}

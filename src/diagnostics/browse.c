@@ -1,0 +1,264 @@
+/* Messages: a body is decoded before it is searched or cut, whichever door it came by. */
+#include "diagnostics/browse.h"
+
+#include "base/text.h"
+#include "broker/message_history.h"
+#include "diagnostics/walk.h"
+#include "protocol/content/content.h"
+#include "queue/envelope.h"
+#include "queue/message_history.h"
+
+#include <string.h>
+
+/* Escaping makes six bytes of one at worst, and an answer has LIMIT_CONTROL_LINE_BYTES. */
+#define PREVIEW_BYTES    200
+#define BODY_BYTES       (64u << 10)
+#define ATTRIBUTES_BYTES (32u << 10)
+
+static const char *const STATE_NAMES[MESSAGE_STATES] = {"waiting", "delayed", "held",
+                                                        "dead"};
+
+struct opened {
+    const struct message *m;
+    char id[UUID_TEXT_SIZE + 1];
+    struct content content;
+    struct bytes body; /* decoded; empty if it is damaged */
+};
+
+static void
+opened_init(struct opened *o, const struct message *m)
+{
+    *o = (struct opened){.m = m, .content.type = BODY_TEXT};
+    uuid_format(&m->id, o->id);
+    if (m->is_damaged)
+        return;
+    content_init(&o->content, m->body, &m->fields, ATTRIBUTES_NONE);
+    enum status st = o->content.type == BODY_TEXT
+                         ? json_unescape(o->content.body, &o->body)
+                         : base64_decode(o->content.body, &o->body);
+    if (st != ST_OK)
+        bytes_clear(&o->body);
+}
+
+static void
+opened_fini(struct opened *o)
+{
+    content_fini(&o->content);
+    bytes_fini(&o->body);
+}
+
+enum message_state
+messages_find_state(const char *name)
+{
+    enum message_state state = 0;
+    while (state < MESSAGE_STATES && strcmp(name, STATE_NAMES[state]) != 0)
+        state++;
+    return state;
+}
+
+static enum message_state
+state_of(const struct queue *q, const struct message *m, uint64_t now_ms)
+{
+    if (m->queue != q || m->place == PLACE_DEAD)
+        return MESSAGE_DEAD;
+    if (m->place != PLACE_WAITING)
+        return MESSAGE_HELD;
+    return m->ready_ms > now_ms ? MESSAGE_DELAYED : MESSAGE_WAITING;
+}
+
+static void
+put_base64(struct json_writer *w, const char *key, struct slice data)
+{
+    struct bytes text = {0};
+    if (data.size > 0)
+        base64_encode(data, bytes_extend(&text, base64_encoded_size(data.size)));
+    json_put_text(w, key, slice_of(text.data, text.size));
+    bytes_fini(&text);
+}
+
+static void
+put_body(struct json_writer *w, const struct opened *o, size_t most_bytes)
+{
+    bool is_cut = o->body.size > most_bytes;
+    struct slice head = slice_of(o->body.data, is_cut ? most_bytes : o->body.size);
+    if (o->content.type == BODY_TEXT)
+        json_put_text(w, "body", utf8_head(head, most_bytes));
+    else
+        put_base64(w, "body", head);
+    json_put_string(w, "encoding", o->content.type == BODY_TEXT ? "text" : "base64");
+    json_put_u64(w, "body_bytes", o->body.size);
+    json_put_bool(w, "body_cut", is_cut);
+}
+
+static void
+put_fields(struct json_writer *w,
+           const struct queue *q,
+           const struct opened *o,
+           enum message_state state)
+{
+    const struct message *m = o->m;
+    json_put_string(w, "id", o->id);
+    json_put_string(w, "queue", q->name);
+    json_put_string(w, "state", STATE_NAMES[state]);
+    json_put_u64(w, "received_ms", m->fields.received_ms);
+    json_put_u64(w, "deliveries",
+                 m->queue == q ? m->deliveries : m->given.deliveries_before);
+    json_put_u64(w, "durability", m->fields.durability);
+    json_put_u64(w, "priority", m->fields.priority);
+    if (m->fields.key_size > 0)
+        json_put_text(w, "key", utf8_head(message_key(m), LIMIT_KEY_BYTES));
+    if (state == MESSAGE_DELAYED)
+        json_put_u64(w, "ready_ms", m->ready_ms);
+    if (state == MESSAGE_HELD && m->place == PLACE_HELD)
+        json_put_u64(w, "session", m->holder->number);
+    if (state == MESSAGE_DEAD || m->given.origin != 0) {
+        uint64_t dead_ms = 0;
+        json_put_string(w, "reason", trail_death_name(trail_death(m, &dead_ms)));
+        json_put_u64(w, "dead_ms", dead_ms);
+    }
+    if (trail_text(m).size > 0)
+        json_put_text(w, "text", trail_text(m));
+}
+
+/* --- A page --- */
+
+static bool
+contains(struct slice text, struct slice part)
+{
+    return text.size >= part.size &&
+           memmem(text.data, text.size, part.data, part.size) != NULL;
+}
+
+/* False: it does not match. */
+static bool
+put_if_matching(struct json_writer *w,
+                const struct search *search,
+                const struct message *m)
+{
+    struct slice match = search->match;
+    struct opened o;
+    opened_init(&o, m);
+    bool is_match = match.size == 0 || contains(slice_from_text(o.id), match) ||
+                    contains(message_key(m), match) || contains(trail_text(m), match) ||
+                    contains(slice_of(o.body.data, o.body.size), match);
+    if (is_match) {
+        json_object_begin(w, NULL);
+        put_fields(w, search->queue, &o, search->state);
+        put_body(w, &o, PREVIEW_BYTES);
+        json_object_end(w);
+    }
+    opened_fini(&o);
+    return is_match;
+}
+
+static uint64_t
+total_of(const struct state *s, const struct broker *b, const struct search *search)
+{
+    struct queue_facts f = {0};
+    facts_read_queue(&f, s, b, search->queue, broker_cluster_time_ms(b));
+    const uint64_t totals[MESSAGE_STATES] = {f.waiting, f.delayed, f.held, f.dead};
+    return totals[search->state];
+}
+
+void
+messages_put_page(struct json_writer *w,
+                  const struct state *s,
+                  const struct broker *b,
+                  const struct search *search)
+{
+    const struct queue *q = search->queue;
+    struct walk walk = search->state == MESSAGE_DEAD ? walk_dead(s, q, search->after)
+                                                     : walk_living(q, search->after);
+    uint64_t now_ms = broker_cluster_time_ms(b);
+    uint64_t unseen = total_of(s, b, search);
+    uint64_t read_bytes = 0;
+    uint32_t looked = 0;
+    uint32_t found = 0;
+    const struct message *m = NULL;
+    json_put_string(w, "queue", q->name);
+    json_put_string(w, "state", STATE_NAMES[search->state]);
+    json_put_u64(w, "total", unseen);
+    json_array_begin(w, "messages");
+    while (unseen > 0 && found < search->count && looked < SEARCH_LOOKED_MOST &&
+           read_bytes < SEARCH_BYTES_MOST && (m = walk_next(&walk)) != NULL) {
+        looked++;
+        if (state_of(q, m, now_ms) != search->state)
+            continue;
+        unseen--;
+        read_bytes += m->body->size;
+        found += put_if_matching(w, search, m);
+    }
+    json_array_end(w);
+    json_put_u64(w, "looked", looked);
+    if (m != NULL && unseen > 0 && walk_next(&walk) != NULL) {
+        char id[UUID_TEXT_SIZE + 1] = "";
+        uuid_format(&m->id, id);
+        json_put_string(w, "next", id);
+    }
+}
+
+/* --- One message --- */
+
+static void
+put_attributes(struct json_writer *w, const struct content *c)
+{
+    struct bytes name = {0};
+    size_t room_bytes = ATTRIBUTES_BYTES;
+    bool is_cut = false;
+    json_object_begin(w, "attributes");
+    for (size_t i = 0; i < c->attribute_count; i++) {
+        const struct attribute *a = &c->attributes[i];
+        if (a->name.size + a->value.size > room_bytes ||
+            memchr(a->name.data, 0, a->name.size) != NULL) {
+            is_cut = true;
+            continue;
+        }
+        room_bytes -= a->name.size + a->value.size;
+        bytes_clear(&name);
+        bytes_put_slice(&name, a->name);
+        bytes_put_u8(&name, 0);
+        if (a->type == ATTRIBUTE_BINARY)
+            put_base64(w, (const char *)name.data, a->value);
+        else
+            json_put_text(w, (const char *)name.data, a->value);
+    }
+    json_object_end(w);
+    if (is_cut)
+        json_put_bool(w, "attributes_cut", true);
+    bytes_fini(&name);
+}
+
+static void
+put_life(struct json_writer *w, const struct message_story *story)
+{
+    json_array_begin(w, "events");
+    for (uint32_t i = 0; i < story->count; i++)
+        story_put_event(w, &story->events[i]);
+    json_array_end(w);
+    json_put_u64(w, "dropped", story->dropped);
+    if (story->lease_until_ms != 0)
+        json_put_u64(w, "lease_until_ms", story->lease_until_ms);
+}
+
+void
+messages_put_one(struct json_writer *w,
+                 const struct queue *q,
+                 const struct message *m,
+                 uint64_t now_ms)
+{
+    struct envelope envelope = envelope_of(m->body, &m->fields);
+    struct message_story story;
+    struct opened o;
+    opened_init(&o, m);
+    put_fields(w, q, &o, state_of(q, m, now_ms));
+    put_body(w, &o, BODY_BYTES);
+    put_attributes(w, &o.content);
+    opened_fini(&o);
+    if (envelope.sequence != 0) {
+        json_put_u64(w, "sequence", envelope.sequence);
+        json_put_text(w, "kind", envelope.labels.kind);
+        json_put_text(w, "path", envelope.labels.path);
+    }
+    message_story(q, m, now_ms, &story);
+    put_life(w, &story);
+}

@@ -1,0 +1,14 @@
+# Problem detection, rates and message browsing. Start with monitor.h.
+noinst_LIBRARIES += src/diagnostics/libdiagnostics.a
+src_diagnostics_libdiagnostics_a_SOURCES = \
+	src/diagnostics/browse.c src/diagnostics/browse.h \
+	src/diagnostics/cache.c src/diagnostics/cache.h \
+	src/diagnostics/groups.c src/diagnostics/groups.h \
+	src/diagnostics/monitor.c src/diagnostics/monitor.h \
+	src/diagnostics/problem_text.c src/diagnostics/problem_text.h \
+	src/diagnostics/problems.c src/diagnostics/problems.h \
+	src/diagnostics/ranking.c src/diagnostics/ranking.h \
+	src/diagnostics/rates.c src/diagnostics/rates.h \
+	src/diagnostics/report.c src/diagnostics/report.h \
+	src/diagnostics/sample.c src/diagnostics/sample.h \
+	src/diagnostics/walk.c src/diagnostics/walk.h

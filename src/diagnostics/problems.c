@@ -1,0 +1,181 @@
+/* Problems: the thresholds are those of the Prometheus alerts in deploy/, where there is
+ * one of the same meaning. */
+#include "diagnostics/problems.h"
+
+#include "diagnostics/rates.h"
+
+#include <stdlib.h>
+
+#define DAY_MS               (24 * HOUR_MS)
+#define NODE_LAG_MS          5000
+#define DISK_LOW_PERCENT     10
+#define CERTIFICATE_WRONG_MS (3 * DAY_MS)
+#define NEARLY_FULL_PERCENT  80
+#define FULL_PERCENT         98
+#define WAIT_MS              MINUTE_MS /* a shorter wait is never a problem */
+#define BACKLOG_MS           (5 * MINUTE_MS)
+#define GROWTH_MESSAGES      10
+#define STUCK_MS             (15 * MINUTE_MS)
+#define MANY_DEAD_LETTERS    20
+#define RECENT_MS            HOUR_MS /* what has happened is a problem for so long */
+
+static enum severity
+warn_if(bool is_so)
+{
+    return is_so ? SEVERITY_WARN : SEVERITY_NONE;
+}
+
+static enum severity
+wrong_if(bool is_so, enum severity otherwise)
+{
+    return is_so ? SEVERITY_WRONG : otherwise;
+}
+
+/* since_ms counts only if the problem is new. */
+static void
+set(struct problems *p,
+    enum problem_kind kind,
+    enum severity severity,
+    uint64_t since_ms)
+{
+    if (severity != SEVERITY_NONE && p->severity[kind] == SEVERITY_NONE)
+        p->since_ms[kind] = since_ms;
+    p->severity[kind] = (uint8_t)severity;
+    if (severity > p->worst)
+        p->worst = severity;
+}
+
+static enum severity
+judge_skew(uint64_t skew_ms)
+{
+    return wrong_if(skew_ms >= MINUTE_MS, warn_if(skew_ms > PROBLEM_SKEW_MS));
+}
+
+void
+problems_judge_cluster(struct problems *p,
+                       const struct cluster_facts *f,
+                       uint64_t now_ms)
+{
+    p->worst = SEVERITY_NONE;
+    set(p, PROBLEM_NO_LEADER, wrong_if(!f->is_serving, SEVERITY_NONE), now_ms);
+    set(p, PROBLEM_NO_ROOM, wrong_if(f->is_serving && !f->has_room, SEVERITY_NONE),
+        now_ms);
+    set(p, PROBLEM_TIME_SKEW, judge_skew((uint64_t)llabs(f->time_skew_ms)), now_ms);
+}
+
+enum health
+problems_first_certificate(const struct node_facts *f)
+{
+    uint64_t client_ms = f->health[HEALTH_CLIENT_CERTIFICATE_MS];
+    uint64_t cluster_ms = f->health[HEALTH_CLUSTER_CERTIFICATE_MS];
+    return cluster_ms == 0 || (client_ms != 0 && client_ms <= cluster_ms)
+               ? HEALTH_CLIENT_CERTIFICATE_MS
+               : HEALTH_CLUSTER_CERTIFICATE_MS;
+}
+
+static enum severity
+judge_certificate(const struct node_facts *f, uint64_t now_ms)
+{
+    uint64_t end_ms = f->health[problems_first_certificate(f)];
+    if (end_ms == 0 || end_ms >= now_ms + PROBLEM_CERTIFICATE_DAYS * DAY_MS)
+        return SEVERITY_NONE;
+    return wrong_if(end_ms < now_ms + CERTIFICATE_WRONG_MS, SEVERITY_WARN);
+}
+
+void
+problems_judge_node(struct problems *p, const struct node_facts *f, uint64_t now_ms)
+{
+    const uint64_t *h = f->health;
+    bool is_full = h[HEALTH_DISK_FULL] != 0;
+    bool is_low =
+        h[HEALTH_DISK_FREE_BYTES] < h[HEALTH_DISK_BYTES] / 100 * DISK_LOW_PERCENT;
+    p->worst = SEVERITY_NONE;
+    set(p, PROBLEM_NODE_DOWN,
+        f->is_reached ? SEVERITY_NONE : wrong_if(f->is_voter, SEVERITY_WARN), now_ms);
+    set(p, PROBLEM_NODE_BEHIND, warn_if(f->is_reached && f->lag_ms >= NODE_LAG_MS),
+        now_ms - f->lag_ms);
+    set(p, PROBLEM_DISK_FULL, wrong_if(is_full, SEVERITY_NONE), now_ms);
+    set(p, PROBLEM_DISK_LOW, warn_if(is_low && !is_full), now_ms);
+    set(p, PROBLEM_DISK_SLOW, warn_if(h[HEALTH_DISK_SLOW] != 0), now_ms);
+    set(p, PROBLEM_CLOCK_SKEW,
+        judge_skew(h[HEALTH_CLOCK_AHEAD_MS] + h[HEALTH_CLOCK_BEHIND_MS]), now_ms);
+    set(p, PROBLEM_MEMORY,
+        wrong_if(h[HEALTH_MEMORY_SHORT] != 0 ||
+                     h[HEALTH_MEMORY_PERCENT] >= FULL_PERCENT,
+                 warn_if(h[HEALTH_MEMORY_PERCENT] >= NEARLY_FULL_PERCENT)),
+        now_ms);
+    set(p, PROBLEM_CERTIFICATE, judge_certificate(f, now_ms), now_ms);
+    set(p, PROBLEM_ARCHIVE,
+        wrong_if(h[HEALTH_SEGMENTS_LOST] > 0, warn_if(h[HEALTH_SEGMENTS_MISSING] > 0)),
+        now_ms);
+}
+
+static bool
+is_recent(uint64_t then_ms, uint64_t now_ms)
+{
+    return then_ms != 0 && facts_age_ms(then_ms, now_ms) < RECENT_MS;
+}
+
+/* One of three at most. Dead letters of other queues are expected to lie there, and
+ * consumers that poll without waiting show only by what they take. */
+static void
+judge_waiting(struct problems *p, const struct queue_facts *f, uint64_t now_ms)
+{
+    uint64_t since_ms = now_ms - f->oldest_age_ms;
+    bool is_late = f->oldest_age_ms >= WAIT_MS && !f->has_strays;
+    bool is_deserted = f->consumers == 0 && f->polls == 0 && f->held == 0 &&
+                       facts_age_ms(f->delivered_ms, now_ms) >= WAIT_MS;
+    bool is_growing = f->waiting >= f->earlier_waiting + GROWTH_MESSAGES;
+    set(p, PROBLEM_NO_CONSUMER, warn_if(is_late && is_deserted), since_ms);
+    set(p, PROBLEM_GROWING, warn_if(is_late && !is_deserted && is_growing), since_ms);
+    set(p, PROBLEM_BACKLOG,
+        warn_if(is_late && !is_deserted && !is_growing &&
+                f->oldest_age_ms >= BACKLOG_MS),
+        since_ms);
+}
+
+static enum severity
+judge_dead_letters(const struct queue_facts *f, uint64_t now_ms)
+{
+    if (f->dead + f->dead_elsewhere == 0 || !is_recent(f->died_ms, now_ms))
+        return SEVERITY_NONE;
+    return wrong_if(f->dead >= MANY_DEAD_LETTERS, SEVERITY_WARN);
+}
+
+void
+problems_judge_queue(struct problems *p, const struct queue_facts *f, uint64_t now_ms)
+{
+    uint64_t percent = f->messages_percent > f->memory_percent ? f->messages_percent
+                                                               : f->memory_percent;
+    bool is_behind = f->lag > 0 && facts_age_ms(f->caught_up_ms, now_ms) >= WAIT_MS;
+    p->worst = SEVERITY_NONE;
+    judge_waiting(p, f, now_ms);
+    set(p, PROBLEM_NEARLY_FULL,
+        wrong_if(percent >= FULL_PERCENT, warn_if(percent >= NEARLY_FULL_PERCENT)),
+        now_ms);
+    set(p, PROBLEM_MISSED, wrong_if(is_recent(f->missed_ms, now_ms), SEVERITY_NONE),
+        f->missed_ms);
+    set(p, PROBLEM_DEAD_LETTERS, judge_dead_letters(f, now_ms), f->died_ms);
+    set(p, PROBLEM_STUCK_HOLDER, warn_if(f->slowest_age_ms >= STUCK_MS),
+        now_ms - f->slowest_age_ms);
+    set(p, PROBLEM_BEHIND, warn_if(is_behind && !f->is_paused), f->caught_up_ms);
+    set(p, PROBLEM_PAUSED, warn_if(f->is_paused), now_ms);
+    set(p, PROBLEM_RUN_FAILED, warn_if(is_recent(f->run_failed_ms, now_ms)),
+        f->run_failed_ms);
+}
+
+const char *
+problem_kind_name(enum problem_kind kind)
+{
+#define X(constant, name) name,
+    static const char *const names[] = {PROBLEM_KINDS(X)};
+#undef X
+    return names[kind];
+}
+
+const char *
+severity_name(enum severity severity)
+{
+    static const char *const names[SEVERITY_COUNT] = {"none", "warn", "wrong"};
+    return names[severity];
+}

@@ -1,0 +1,431 @@
+/* Report: lists are cut at a fixed length, and say how long they would have been. */
+#include "diagnostics/report.h"
+
+#include "broker/operate.h"
+#include "broker/session.h"
+#include "diagnostics/groups.h"
+#include "diagnostics/problem_text.h"
+#include "diagnostics/ranking.h"
+#include "queue/leased.h"
+#include "queue/subscription.h"
+#include "queue/topic.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#define SPARKLINE_MINUTES    20
+#define SESSIONS_LISTED      100
+#define SUBSCRIPTIONS_LISTED 200
+#define GROUPED_MESSAGES     5000
+#define TOPIC_HOURS          168
+
+const struct queue *
+report_seen(const struct report *r, const struct surveyed_queue *sq)
+{
+    const struct queue *q = state_queue(r->state, sq->number);
+    return q != NULL && r->sees_cb(r->ctx, q) ? q : NULL;
+}
+
+static void
+put_severity(struct json_writer *w, enum severity severity)
+{
+    if (severity != SEVERITY_NONE)
+        json_put_string(w, "severity", severity_name(severity));
+}
+
+/* --- Problems --- */
+
+static void
+offer_problems(struct ranking *ranking, const struct problems *p)
+{
+    for (uint32_t kind = 0; kind < PROBLEM_KIND_COUNT; kind++) {
+        uint64_t severity = p->severity[kind];
+        if (severity != SEVERITY_NONE)
+            ranking_offer(ranking, (struct ranked){severity * PROBLEM_KIND_COUNT - kind,
+                                                   p, kind});
+    }
+}
+
+/* Finds out whose problems p are. Gives the queue, if they are a queue's. */
+static const struct queue *
+find_subject(const struct report *r, const struct problems *p, struct subject *ret_of)
+{
+    const struct survey *v = r->survey;
+    *ret_of = (struct subject){
+        .now_ms = r->now_ms, .cluster = &v->cluster, .state = r->state};
+    for (uint32_t i = 0; i < v->cluster.node_count; i++)
+        if (p == &v->node_problems[i])
+            ret_of->node = &v->cluster.nodes[i];
+    if (p == &v->cluster_problems || ret_of->node != NULL)
+        return NULL;
+    const struct surveyed_queue *sq = CONTAINER_OF(p, struct surveyed_queue, problems);
+    const struct queue *q = state_queue(r->state, sq->number);
+    ret_of->queue = &sq->facts;
+    ret_of->readable = r->reads_cb(r->ctx, q) ? q : NULL;
+    return q;
+}
+
+static void
+put_problem(struct report *r,
+            const struct problems *p,
+            enum problem_kind kind,
+            struct bytes *text)
+{
+    struct json_writer *w = &r->w;
+    struct subject of;
+    struct sentences s;
+    const struct queue *q = find_subject(r, p, &of);
+    sentences_init(&s, kind, &of);
+    json_object_begin(w, NULL);
+    json_put_string(w, "kind", problem_kind_name(kind));
+    put_severity(w, p->severity[kind]);
+    if (q != NULL)
+        json_put_string(w, "queue", q->name);
+    if (of.node != NULL)
+        json_put_u64(w, "node", of.node->id);
+    json_put_u64(w, "since_ms", p->since_ms[kind]);
+    json_put_text(w, "text", slice_of(s.text.data, s.text.size));
+    json_put_text(w, "cause", slice_of(s.cause.data, s.cause.size));
+    json_put_string(w, "next", s.next);
+    json_object_end(w);
+    if (text != NULL) {
+        bytes_printf(text, "%s%-5s  ", text->size > 0 ? "\n\n" : "",
+                     severity_name(p->severity[kind]));
+        if (of.node != NULL)
+            bytes_printf(text, "node %" PRIu64, of.node->id);
+        else
+            bytes_put_text(text, q != NULL ? q->name : "the cluster");
+        sentences_print(&s, facts_age_ms(p->since_ms[kind], r->now_ms), text);
+    }
+    sentences_fini(&s);
+}
+
+static void
+offer_all_problems(const struct report *r, struct ranking *ranking)
+{
+    const struct survey *v = r->survey;
+    const struct surveyed_queue *sq = NULL;
+    offer_problems(ranking, &v->cluster_problems);
+    for (uint32_t i = 0; r->sees_nodes && i < v->cluster.node_count; i++)
+        offer_problems(ranking, &v->node_problems[i]);
+    while ((sq = survey_next(v, sq)) != NULL)
+        if (sq->problems.worst != SEVERITY_NONE && report_seen(r, sq) != NULL)
+            offer_problems(ranking, &sq->problems);
+}
+
+void
+report_problems(struct report *r, const struct queue *only, struct bytes *text)
+{
+    struct ranking ranking = {.most = RANKING_MOST};
+    const struct surveyed_queue *sq;
+    if (only == NULL)
+        offer_all_problems(r, &ranking);
+    else if ((sq = survey_find(r->survey, only)) != NULL)
+        offer_problems(&ranking, &sq->problems);
+    json_array_begin(&r->w, "problems");
+    for (uint32_t i = 0; i < ranking.count; i++)
+        put_problem(r, ranking.top[i].item, ranking.top[i].part, text);
+    json_array_end(&r->w);
+    json_put_u64(&r->w, "problem_count", ranking.offered);
+    if (text != NULL && ranking.offered == 0)
+        bytes_put_text(text, "no problems");
+    if (text != NULL && ranking.offered > ranking.count)
+        bytes_printf(text, "\n\nand %" PRIu64 " more", ranking.offered - ranking.count);
+}
+
+/* --- Nodes --- */
+
+void
+report_nodes(struct report *r)
+{
+    const struct cluster_facts *c = &r->survey->cluster;
+    struct json_writer *w = &r->w;
+    if (!r->sees_nodes)
+        return;
+    json_array_begin(w, "nodes");
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct node_facts *n = &c->nodes[i];
+        json_object_begin(w, NULL);
+        json_put_u64(w, "id", n->id);
+        json_put_string(w, "role", n->role);
+        if (c->is_serving && n->is_reached) {
+            json_put_u64(w, "lag_entries", n->lag_entries);
+            json_put_u64(w, "lag_ms", n->lag_ms);
+        }
+        if (n->health[HEALTH_DISK_BYTES] != 0) {
+            json_put_u64(w, "disk_bytes", n->health[HEALTH_DISK_BYTES]);
+            json_put_u64(w, "disk_free_bytes", n->health[HEALTH_DISK_FREE_BYTES]);
+        }
+        if (n->health[HEALTH_SYNC_US] != 0)
+            json_put_u64(w, "sync_us", n->health[HEALTH_SYNC_US]);
+        put_severity(w, r->survey->node_problems[i].worst);
+        json_object_end(w);
+    }
+    json_array_end(w);
+}
+
+/* --- All queues --- */
+
+/* Of one queue, or of several together. */
+struct sum {
+    uint64_t queues;
+    uint64_t waiting;
+    uint64_t held;
+    uint64_t delayed;
+    uint64_t dead;
+    bool has_rates;
+    double in;
+    double out;
+};
+
+static void
+sum_add(struct sum *sum, const struct surveyed_queue *sq)
+{
+    sum->queues++;
+    sum->waiting += sq->facts.waiting;
+    sum->held += sq->facts.held;
+    sum->delayed += sq->facts.delayed;
+    sum->dead += sq->facts.dead;
+    sum->has_rates = sum->has_rates || trend_has_rates(&sq->trend);
+    sum->in += trend_rate(&sq->trend, FLOW_IN);
+    sum->out += trend_rate(&sq->trend, FLOW_OUT);
+}
+
+static void
+sum_subtract(struct sum *sum, const struct sum *part)
+{
+    sum->queues -= part->queues;
+    sum->waiting -= part->waiting;
+    sum->held -= part->held;
+    sum->delayed -= part->delayed;
+    sum->dead -= part->dead;
+    sum->in -= part->in;
+    sum->out -= part->out;
+}
+
+static void
+put_counts(struct report *r, const struct sum *sum)
+{
+    json_put_u64(&r->w, "waiting", sum->waiting);
+    json_put_u64(&r->w, "held", sum->held);
+    json_put_u64(&r->w, "dead", sum->dead);
+    if (!r->survey->cluster.is_serving)
+        return;
+    json_put_u64(&r->w, "delayed", sum->delayed);
+    if (sum->has_rates) {
+        trend_put_rate(&r->w, "in", sum->in);
+        trend_put_rate(&r->w, "out", sum->out);
+    }
+}
+
+static void
+put_sum(struct report *r, const char *key, const struct sum *sum)
+{
+    json_object_begin(&r->w, key);
+    json_put_u64(&r->w, "queues", sum->queues);
+    put_counts(r, sum);
+    json_object_end(&r->w);
+}
+
+static void
+put_row(struct report *r, const struct queue *q, const struct surveyed_queue *sq)
+{
+    const struct subscription *sub = q->subscription;
+    struct json_writer *w = &r->w;
+    struct sum sum = {0};
+    json_put_string(w, "queue", q->name);
+    if (sub != NULL) {
+        json_put_string(w, "kind", "subscription");
+        json_put_string(w, "topic", sub->topic->name);
+        json_put_string(w, "state", subscription_state_name(sub));
+        json_put_u64(w, "lag", sq->facts.lag);
+    } else {
+        json_put_string(w, "kind",
+                        subscription_of_dlq(r->state, q) != NULL ? "dlq" : "queue");
+    }
+    sum_add(&sum, sq);
+    put_counts(r, &sum);
+    json_put_u64(w, "oldest_age_ms", sq->facts.oldest_age_ms);
+    put_severity(w, sq->problems.worst);
+    if (r->survey->cluster.is_serving) {
+        json_put_u64(w, "consumers", sq->facts.consumers);
+        json_put_u64(w, "polls", sq->facts.polls);
+    }
+}
+
+/* By severity, then by whether there are dead letters, by the wait in steps of ten seconds,
+ * and by whether it is in use. Finer steps would shuffle healthy queues every second. */
+static uint64_t
+worry(const struct surveyed_queue *sq)
+{
+    const struct queue_facts *f = &sq->facts;
+    bool is_used = sq->trend.minutes != NULL || f->waiting + f->held + f->delayed > 0;
+    return (uint64_t)sq->problems.worst << 62 | (uint64_t)(f->dead > 0) << 61 |
+           f->oldest_age_ms / 10000 << 1 | is_used;
+}
+
+/* NAME.dlq is counted with its subscription, for whoever sees that. */
+static bool
+is_listed(const struct report *r, const struct queue *q)
+{
+    const struct queue *sub = subscription_of_dlq(r->state, q);
+    return q->topic == NULL && (sub == NULL || !r->sees_cb(r->ctx, sub));
+}
+
+void
+report_queues(struct report *r, const char *match)
+{
+    struct ranking ranking = {.most = RANKING_MOST};
+    struct sum all = {0};
+    struct sum listed = {0};
+    const struct surveyed_queue *sq = NULL;
+    while ((sq = survey_next(r->survey, sq)) != NULL) {
+        const struct queue *q = report_seen(r, sq);
+        if (q == NULL || strstr(q->name, match) == NULL || !is_listed(r, q))
+            continue;
+        sum_add(&all, sq);
+        ranking_offer(&ranking, (struct ranked){.score = worry(sq), .item = sq});
+    }
+    json_array_begin(&r->w, "queues");
+    for (uint32_t i = 0; i < ranking.count; i++) {
+        sq = ranking.top[i].item;
+        sum_add(&listed, sq);
+        json_object_begin(&r->w, NULL);
+        put_row(r, state_queue(r->state, sq->number), sq);
+        if (r->survey->cluster.is_serving)
+            trend_put_history(&r->w, &sq->trend, SPARKLINE_MINUTES);
+        json_object_end(&r->w);
+    }
+    json_array_end(&r->w);
+    put_sum(r, "total", &all);
+    sum_subtract(&all, &listed);
+    put_sum(r, "rest", &all);
+}
+
+/* --- One queue --- */
+
+/* A copy with the counts of this moment, so that they agree with the lists beside them. */
+static struct surveyed_queue
+look_again(const struct report *r, const struct queue *q)
+{
+    const struct surveyed_queue *found = survey_find(r->survey, q);
+    struct surveyed_queue sq =
+        found != NULL ? *found : (struct surveyed_queue){.number = q->number};
+    facts_read_queue(&sq.facts, r->state, r->broker, q, r->now_ms);
+    return sq;
+}
+
+static void
+put_session(struct report *r, const struct session *x)
+{
+    struct json_writer *w = &r->w;
+    uint64_t held_ms = facts_held_since_ms(x);
+    json_object_begin(w, NULL);
+    json_put_u64(w, "session", x->number);
+    json_put_string(w, "door", x->is_link ? "amqp" : "websocket");
+    json_put_string(w, "state", broker_session_is_live(x) ? "connected" : "saved");
+    json_put_u64(w, "since_ms", x->is_saved ? x->saved_ms : uuid7_ms(&x->id));
+    if (x->is_saved)
+        json_put_u64(w, "until_ms", session_deadline_ms(x));
+    json_put_u64(w, "capacity", x->capacity);
+    json_put_u64(w, "held", x->held_count);
+    if (held_ms != 0)
+        json_put_u64(w, "longest_age_ms", facts_age_ms(held_ms, r->now_ms));
+    json_object_end(w);
+}
+
+/* The slowest session is always among them: a problem may name it. */
+static void
+put_holders(struct report *r, const struct queue *q, const struct queue_facts *f)
+{
+    const struct session *slowest = queue_session_by_number(q, f->slowest_session);
+    const struct tree_node *node = tree_first(&q->line);
+    struct json_writer *w = &r->w;
+    json_array_begin(w, "sessions");
+    for (int i = 1; node != NULL && i <= SESSIONS_LISTED; i++, node = tree_next(node)) {
+        const struct session *x = CONTAINER_OF(node, struct session, in_line);
+        if (i == SESSIONS_LISTED && slowest != NULL && slowest->number > x->number)
+            x = slowest;
+        put_session(r, x);
+    }
+    json_array_end(w);
+    json_put_u64(w, "session_count", q->line.count);
+    json_object_begin(w, "leases");
+    json_put_u64(w, "count", q->counts.leased);
+    if (q->counts.leased > 0)
+        json_put_u64(w, "next_end_ms", leased_first(q)->until_ms);
+    json_object_end(w);
+}
+
+void
+report_queue(struct report *r, const struct queue *q)
+{
+    const struct surveyed_queue sq = look_again(r, q);
+    struct groups groups;
+    put_row(r, q, &sq);
+    trend_put_history(&r->w, &sq.trend, TREND_MINUTES);
+    report_problems(r, q, NULL);
+    put_holders(r, q, &sq.facts);
+    if (!r->reads_cb(r->ctx, q))
+        return;
+    groups_by_key(q, GROUPED_MESSAGES, &groups);
+    groups_put(&r->w, "keys", &groups);
+    groups_by_reason(r->state, q, GROUPED_MESSAGES, &groups);
+    groups_put(&r->w, "reasons", &groups);
+}
+
+/* --- One topic --- */
+
+/* Segments end at each full hour, so the catalogue has the exact numbers. */
+static void
+put_hours(struct report *r, const struct topic *t)
+{
+    uint64_t at_ms = (r->now_ms / HOUR_MS + 1 - TOPIC_HOURS) * HOUR_MS;
+    json_put_u64(&r->w, "hours_from_ms", at_ms);
+    json_array_begin(&r->w, "hours");
+    for (int i = 0; i < TOPIC_HOURS; i++, at_ms += HOUR_MS) {
+        if (at_ms + HOUR_MS <= t->since_ms)
+            json_put_raw(&r->w, NULL, slice_from_text("null"));
+        else
+            json_put_u64(&r->w, NULL,
+                         topic_seek(t, at_ms + HOUR_MS).sequence -
+                             topic_seek(t, at_ms).sequence);
+    }
+    json_array_end(&r->w);
+}
+
+/* Who sees a topic sees its subscriptions. */
+static void
+put_subscriptions(struct report *r, const struct topic *t)
+{
+    uint32_t listed = 0;
+    json_array_begin(&r->w, "subscriptions");
+    LIST_FOREACH (node, &t->subscriptions) {
+        const struct subscription *sub =
+            CONTAINER_OF(node, struct subscription, in_topic);
+        if (listed++ == SUBSCRIPTIONS_LISTED)
+            break;
+        const struct surveyed_queue sq = look_again(r, sub->queue);
+        json_object_begin(&r->w, NULL);
+        put_row(r, sub->queue, &sq);
+        json_put_string(&r->w, "kinds", sub->fields.filter.kinds);
+        json_put_string(&r->w, "prefix", sub->fields.filter.prefix);
+        json_object_end(&r->w);
+    }
+    json_array_end(&r->w);
+    json_put_u64(&r->w, "subscription_count", t->subscription_count);
+}
+
+void
+report_topic(struct report *r, const struct queue *q)
+{
+    const struct surveyed_queue *sq = survey_find(r->survey, q);
+    json_put_string(&r->w, "topic", q->name);
+    if (sq != NULL && trend_has_rates(&sq->trend))
+        trend_put_rate(&r->w, "in", trend_rate(&sq->trend, FLOW_IN));
+    json_put_u64(&r->w, "archive_days", q->settings[SETTING_ARCHIVE_DAYS]);
+    if (q->settings[SETTING_ARCHIVE_MAX_BYTES] != 0)
+        json_put_u64(&r->w, "archive_since_ms", q->topic->since_ms);
+    put_hours(r, q->topic);
+    put_subscriptions(r, q->topic);
+}

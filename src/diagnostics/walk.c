@@ -1,0 +1,55 @@
+/* Walk: a merge of up to two trees. */
+#include "diagnostics/walk.h"
+
+#include "broker/dead_letters.h"
+
+static const struct tree_node *
+first(const struct tree *ids, const struct uuid *after)
+{
+    return after == NULL ? tree_first(ids) : message_ids_lower(ids, after, true);
+}
+
+struct walk
+walk_living(const struct queue *q, const struct uuid *after)
+{
+    return (struct walk){.next = {first(&q->messages, after)}};
+}
+
+struct walk
+walk_dead(const struct state *s, const struct queue *q, const struct uuid *after)
+{
+    const struct queue *dlq = dead_letters_queue(s, q);
+    return (struct walk){.next = {first(&q->dead, after),
+                                  dlq == NULL ? NULL : first(&dlq->messages, after)}};
+}
+
+struct walk
+walk_dead_backward(const struct state *s, const struct queue *q)
+{
+    const struct queue *dlq = dead_letters_queue(s, q);
+    return (struct walk){
+        .next = {tree_last(&q->dead), dlq == NULL ? NULL : tree_last(&dlq->messages)},
+        .is_backward = true,
+    };
+}
+
+const struct message *
+walk_next(struct walk *walk)
+{
+    const struct message *nearest = NULL;
+    size_t from = 0;
+    for (size_t i = 0; i < 2; i++) {
+        if (walk->next[i] == NULL)
+            continue;
+        const struct message *m = CONTAINER_OF(walk->next[i], struct message, in_ids);
+        if (nearest == NULL ||
+            (uuid_compare(&m->id, &nearest->id) > 0) == walk->is_backward) {
+            nearest = m;
+            from = i;
+        }
+    }
+    if (nearest != NULL)
+        walk->next[from] = walk->is_backward ? tree_prev(&nearest->in_ids)
+                                             : tree_next(&nearest->in_ids);
+    return nearest;
+}

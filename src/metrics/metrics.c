@@ -1,0 +1,31 @@
+/* Decides from a metrics snapshot whether the node can serve clients. */
+#include "metrics/metrics.h"
+
+#include <string.h>
+
+const char *
+metrics_not_ready(const struct metrics *m)
+{
+    const struct rlog_status *log = &m->replica.log;
+    if (m->is_stopping)
+        return "the node is stopping";
+    if (m->membership != NULL && strcmp(m->membership, "joining") == 0)
+        return "this node is new and was not taken in yet: holdfastctl cluster add";
+    if (m->membership != NULL && strcmp(m->membership, "removed") == 0)
+        return "this node was removed from the cluster";
+    if (log->is_gated)
+        return "the restart gate is closed: this node waits for a leader";
+    if (log->leader == 0)
+        return "no leader is known";
+    if (log->role == RLOG_LEADER && m->replica.is_frozen)
+        return "this node leads, and has not heard from a majority of late";
+    if (log->role == RLOG_LEADER && !m->replica.is_serving)
+        return "this node leads, and is about to serve";
+    if (log->role != RLOG_LEADER && m->replica.gateway.is_unanswered)
+        return "the leader does not acknowledge this node's heartbeats: check the "
+               "network "
+               "between them in both directions";
+    if (log->role != RLOG_LEADER && !m->takes_clients)
+        return "this node is behind with its log or its requests";
+    return NULL;
+}

@@ -1,0 +1,278 @@
+/* Rounds: a node that does not lead looks at its queues only when it is asked, so that an
+ * election has nothing more to do. */
+#include "node/diagnostics.h"
+
+#include "base/text.h"
+#include "node/certificates.h"
+#include "node/members.h"
+#include "queue/dedup.h"
+#include "replica/archiving.h"
+#include "replica/clock.h"
+
+#include <string.h>
+
+#define ASK_ROUNDS     3     /* the others are asked every so many rounds */
+#define HEALTH_GOOD_MS 15000 /* and believed for so long */
+
+_Static_assert(RLOG_MEMBERS_MAX <= LIMIT_PEERS, "a survey has room for all members");
+_Static_assert(CERTIFICATE_WARN_DAYS == PROBLEM_CERTIFICATE_DAYS,
+               "the log and the problems warn alike");
+_Static_assert(TIMEKEEPER_SKEW_MS == PROBLEM_SKEW_MS,
+               "the log and the problems use the same threshold for clock skew");
+
+/* --- Health --- */
+
+static const char *const HEALTH_NAMES[HEALTH_COUNT] = {
+    [HEALTH_DISK_BYTES] = "disk_bytes",
+    [HEALTH_DISK_FREE_BYTES] = "disk_free_bytes",
+    [HEALTH_DISK_FULL] = "disk_full",
+    [HEALTH_DISK_SLOW] = "disk_slow",
+    [HEALTH_SYNC_US] = "sync_us",
+    [HEALTH_MEMORY_BYTES] = "memory_bytes",
+    [HEALTH_MEMORY_SHORT] = "memory_short",
+    [HEALTH_MEMORY_PERCENT] = "memory_percent",
+    [HEALTH_CLIENT_CERTIFICATE_MS] = "client_certificate_ms",
+    [HEALTH_CLUSTER_CERTIFICATE_MS] = "cluster_certificate_ms",
+    [HEALTH_SEGMENTS_MISSING] = "segments_missing",
+    [HEALTH_SEGMENTS_LOST] = "segments_lost",
+    [HEALTH_CLOCK_AHEAD_MS] = "clock_ahead_ms",
+    [HEALTH_CLOCK_BEHIND_MS] = "clock_behind_ms",
+};
+
+static uint64_t
+latest_sync_us(struct rounds *r, const struct histogram *syncs)
+{
+    uint64_t count = histogram_count(syncs) - histogram_count(&r->syncs);
+    if (count > 0) {
+        r->sync_us = (syncs->sum_us - r->syncs.sum_us) / count;
+        r->syncs = *syncs;
+    }
+    return r->sync_us;
+}
+
+static void
+take_health(struct node *n, uint64_t health[HEALTH_COUNT])
+{
+    const struct state *s = replica_state(n->replica);
+    const struct rlog *rlog = replica_rlog(n->replica);
+    const struct archive_report *archive = &archiving_status(n->replica)->report;
+    uint64_t kept_bytes = state_kept_bytes(s);
+    int64_t cluster_end_s = cluster_certificate_expires_s(n->cluster);
+    struct disk_status disk;
+    disk_get_status(n->disk, &disk);
+    bool is_known = disk.free_bytes <= disk.capacity_bytes;
+    health[HEALTH_DISK_BYTES] = is_known ? disk.capacity_bytes : 0;
+    health[HEALTH_DISK_FREE_BYTES] = is_known ? disk.free_bytes : 0;
+    health[HEALTH_DISK_FULL] = rlog_is_full(rlog);
+    health[HEALTH_DISK_SLOW] = rlog_slow_ms(rlog) != 0;
+    health[HEALTH_SYNC_US] = latest_sync_us(&n->rounds, &disk.syncs);
+    health[HEALTH_MEMORY_BYTES] = n->memory.limit_bytes;
+    health[HEALTH_MEMORY_SHORT] = n->is_memory_short;
+    health[HEALTH_MEMORY_PERCENT] =
+        n->memory.messages_bytes == 0 ? 0 : 100 * kept_bytes / n->memory.messages_bytes;
+    health[HEALTH_CLIENT_CERTIFICATE_MS] = 1000 * net_certificate_expires_secs(n->net);
+    health[HEALTH_CLUSTER_CERTIFICATE_MS] =
+        cluster_end_s > 0 ? 1000 * (uint64_t)cluster_end_s : 0;
+    health[HEALTH_SEGMENTS_MISSING] = archive->missing;
+    health[HEALTH_SEGMENTS_LOST] = archive->lost;
+    /* If cluster time itself is skewed, that is not a fault of this node's clock. */
+    struct replica_status status;
+    replica_get_status(n->replica, &status);
+    int64_t skew_ms = status.node_skew_ms + status.cluster_skew_ms;
+    health[HEALTH_CLOCK_AHEAD_MS] = skew_ms > 0 ? (uint64_t)skew_ms : 0;
+    health[HEALTH_CLOCK_BEHIND_MS] = skew_ms < 0 ? (uint64_t)-skew_ms : 0;
+}
+
+void
+rounds_write_health(struct node *n, struct bytes *out)
+{
+    uint64_t health[HEALTH_COUNT];
+    struct json_writer w;
+    take_health(n, health);
+    json_write_begin(&w, out);
+    json_object_begin(&w, NULL);
+    for (enum health i = 0; i < HEALTH_COUNT; i++)
+        json_put_u64(&w, HEALTH_NAMES[i], health[i]);
+    json_object_end(&w);
+}
+
+/* That of the node, or else the oldest. */
+static struct told_health *
+find_told(struct rounds *r, uint64_t node)
+{
+    struct told_health *oldest = r->told;
+    for (struct told_health *told = r->told; told < r->told + LIMIT_PEERS; told++) {
+        if (told->node == node)
+            return told;
+        if (told->at_ms < oldest->at_ms)
+            oldest = told;
+    }
+    return oldest;
+}
+
+void
+rounds_read_health(struct node *n, uint64_t peer, struct slice json)
+{
+    struct told_health *told = find_told(&n->rounds, peer);
+    struct json_object o;
+    json_object_init(&o);
+    bool is_good = utf8_is_valid(json) && json_parse(&o, json) == JSON_IS_OBJECT;
+    *told = (struct told_health){.node = peer, .at_ms = node_now_ms()};
+    for (enum health i = 0; is_good && i < HEALTH_COUNT; i++) {
+        const struct json_member *m = json_find(&o, HEALTH_NAMES[i]);
+        int64_t value = 0;
+        if (m != NULL && json_plain_integer(m->value, &value) == ST_OK && value > 0)
+            told->health[i] = (uint64_t)value;
+    }
+    json_object_fini(&o);
+}
+
+/* --- The cluster --- */
+
+/* For how long the leader's log is known to have gone beyond that index. */
+static uint64_t
+lag_ms(const struct rounds *r, uint64_t match_index, uint64_t now_ms)
+{
+    uint64_t since_ms = now_ms;
+    for (uint64_t ago = 1; ago <= r->count && ago <= ROUNDS_KEPT; ago++) {
+        size_t i = (r->count - ago) % ROUNDS_KEPT;
+        if (r->log_ends[i].last_index <= match_index)
+            break;
+        since_ms = r->log_ends[i].at_ms;
+    }
+    return facts_age_ms(since_ms, now_ms);
+}
+
+static void
+take_peer(struct rounds *r,
+          const struct replica_status *status,
+          uint64_t now_ms,
+          struct node_facts *f)
+{
+    const struct rlog_status *log = &status->log;
+    const struct told_health *told = find_told(r, f->id);
+    const struct rlog_peer_status *p = log->peers;
+    while (p < log->peers + log->peer_count && p->id != f->id)
+        p++;
+    f->is_reached = p < log->peers + log->peer_count && p->is_connected;
+    f->role = f->is_reached ? "unknown" : "unreachable";
+    if (f->is_reached && told->node == f->id && now_ms < told->at_ms + HEALTH_GOOD_MS)
+        memcpy(f->health, told->health, sizeof f->health);
+    if (!f->is_reached || !status->is_serving)
+        return;
+    f->role = f->is_voter ? "follower" : "learner";
+    f->lag_entries = rlog_peer_lag(log, p);
+    f->lag_ms = lag_ms(r, p->match_index, now_ms);
+    f->health[HEALTH_DISK_FULL] = p->is_full;
+    f->health[HEALTH_DISK_SLOW] = p->is_slow;
+}
+
+static void
+look_at_cluster(struct node *n, const struct replica_status *status, uint64_t now_ms)
+{
+    struct rlog_members members;
+    node_members(n, &members);
+    struct cluster_facts c = {
+        .node = n->config->node_id,
+        .is_serving = status->is_serving,
+        .has_room = status->log.has_room,
+        .time_skew_ms = status->cluster_skew_ms,
+        .node_count = members.count,
+    };
+    for (uint32_t i = 0; i < members.count; i++) {
+        struct node_facts *f = &c.nodes[i];
+        f->id = members.members[i].id;
+        f->is_voter = members.members[i].is_voter;
+        if (f->id == c.node) {
+            f->is_reached = true;
+            f->role = c.is_serving                        ? "leader"
+                      : status->log.role == RLOG_FOLLOWER ? "follower"
+                                                          : "candidate";
+            take_health(n, f->health);
+        } else {
+            take_peer(&n->rounds, status, now_ms, f);
+        }
+        c.voters += f->is_voter;
+        c.voters_reached += f->is_voter && f->is_reached;
+    }
+    survey_cluster(&n->rounds.survey, &c, rounds_time_ms(n));
+}
+
+/* --- Rounds --- */
+
+void
+rounds_init(struct rounds *r)
+{
+    *r = (struct rounds){.leadership = 0};
+    survey_init(&r->survey);
+}
+
+void
+rounds_fini(struct rounds *r)
+{
+    survey_clear(&r->survey);
+}
+
+uint64_t
+rounds_time_ms(const struct node *n)
+{
+    const struct broker *b = replica_broker(n->replica);
+    return broker_is_leading(b) ? broker_cluster_time_ms(b) : node_wall_ms();
+}
+
+static void
+look_at_queues(struct node *n)
+{
+    survey_queues(&n->rounds.survey, replica_state(n->replica),
+                  replica_broker(n->replica), rounds_time_ms(n));
+}
+
+static void
+follow_leadership(struct node *n)
+{
+    struct rounds *r = &n->rounds;
+    uint64_t leadership = broker_is_leading(replica_broker(n->replica))
+                              ? replica_lead_count(n->replica)
+                              : 0;
+    if (leadership == r->leadership)
+        return;
+    survey_clear(&r->survey);
+    r->leadership = leadership;
+    r->count = r->due_ms = 0;
+}
+
+bool
+rounds_turn(struct node *n, uint64_t now_ms)
+{
+    struct rounds *r = &n->rounds;
+    struct replica_status status;
+    follow_leadership(n);
+    if (now_ms < r->due_ms)
+        return false;
+    r->due_ms = now_ms + SURVEY_ROUND_MS;
+    replica_get_status(n->replica, &status);
+    if (r->leadership == 0 && status.log.leader != 0 && !n->is_removed) {
+        survey_clear(&r->survey);
+        return false;
+    }
+    look_at_cluster(n, &status, now_ms);
+    if (r->leadership != 0)
+        look_at_queues(n);
+    r->log_ends[r->count % ROUNDS_KEPT].at_ms = now_ms;
+    r->log_ends[r->count % ROUNDS_KEPT].last_index = status.log.last_index;
+    return r->count++ % ASK_ROUNDS == 0;
+}
+
+const struct survey *
+rounds_survey(struct node *n)
+{
+    struct rounds *r = &n->rounds;
+    struct replica_status status;
+    follow_leadership(n);
+    replica_get_status(n->replica, &status);
+    look_at_cluster(n, &status, node_now_ms());
+    if (r->survey.at_ms == 0 ||
+        (r->leadership == 0 && rounds_time_ms(n) - r->survey.at_ms >= SURVEY_ROUND_MS))
+        look_at_queues(n);
+    return &r->survey;
+}

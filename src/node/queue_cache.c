@@ -1,0 +1,91 @@
+/* Directory: a queue's settings go to the network threads when they change, and what
+ * its connections moved comes back to the broker's counters. */
+#include "node/queue_cache.h"
+
+#include "base/mem.h"
+
+#include <string.h>
+
+#define TRAFFIC_MS 1000
+
+struct directory_row {
+    uint32_t number;
+    uint64_t sent; /* bytes, as far as they were told to the broker */
+    uint64_t received;
+};
+
+static uint32_t
+clamp_u32(uint64_t v)
+{
+    return v > UINT32_MAX ? UINT32_MAX : (uint32_t)v;
+}
+
+static void
+set_queue(struct node *n, const struct queue *q)
+{
+    struct net_queue out = {
+        .number = q->number,
+        .max_message_bytes = clamp_u32(q->settings[SETTING_MAX_WS_MSG_LEN]),
+        .login_timeout_secs = clamp_u32(q->settings[SETTING_NO_REPLY_TIMEOUT_SECS]),
+        .max_write_queue_bytes = clamp_u32(q->settings[SETTING_MAX_WRITE_QUEUE_BYTES]),
+        .max_connections = clamp_u32(q->settings[SETTING_MAX_TASKS]),
+        .message_timeout_secs = clamp_u32(q->settings[SETTING_MESSAGE_TIMEOUT_SECS]),
+    };
+    memcpy(out.name, q->name, sizeof out.name);
+    net_set_queue(n->net, &out);
+}
+
+/* Both the rows and the queues ascend by number. Only queues that have changed since
+ * the last time are told about. */
+void
+directory_sync(struct node *n)
+{
+    const struct state *s = replica_state(n->replica);
+    struct directory_row *old = n->directory;
+    const struct directory_row *end = old == NULL ? NULL : old + n->directory_count;
+    uint64_t known = n->directory_version;
+    if (known == s->directory_version)
+        return;
+    n->directory_version = s->directory_version;
+    n->directory_count = 0;
+    n->directory = mem_calloc(s->queue_count + 1u, sizeof *n->directory);
+    const struct directory_row *next = old;
+    LIST_FOREACH (node, &s->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        struct directory_row *row = &n->directory[n->directory_count++];
+        for (; next < end && next->number < q->number; next++)
+            net_remove_queue(n->net, next->number);
+        bool is_known = next < end && next->number == q->number;
+        *row = is_known ? *next++ : (struct directory_row){.number = q->number};
+        if (!is_known || q->changed > known)
+            set_queue(n, q);
+    }
+    for (; next < end; next++)
+        net_remove_queue(n->net, next->number);
+    mem_free(old);
+}
+
+void
+directory_count_traffic(struct node *n, uint64_t now_ms)
+{
+    if (now_ms < n->traffic_at_ms)
+        return;
+    n->traffic_at_ms = now_ms + TRAFFIC_MS;
+    struct net_counts counts;
+    net_get_counts(n->net, &counts);
+    uint64_t total = counts.received_bytes_total + counts.sent_bytes_total;
+    if (total == n->traffic_bytes)
+        return; /* no queue can have any */
+    n->traffic_bytes = total;
+    for (size_t i = 0; i < n->directory_count; i++) {
+        struct directory_row *row = &n->directory[i];
+        uint64_t sent = 0;
+        uint64_t received = 0;
+        if (net_get_traffic(n->net, row->number, &sent, &received) != ST_OK)
+            continue;
+        replica_add_usage(n->replica, row->number, sent - row->sent,
+                          received - row->received);
+        row->sent = sent;
+        row->received = received;
+    }
+}

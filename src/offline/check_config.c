@@ -1,0 +1,162 @@
+/* Config check: each complaint names the key and the file; all are told, not the first
+ * alone. */
+#include "offline/check_config.h"
+
+#include "base/exit_code.h"
+#include "cluster/tls.h"
+#include "net/tls.h"
+#include "offline/check_listen.h"
+#include "offline/check_user.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+static bool
+complain(const struct config *c, const char *key, const char *file, const char *what)
+{
+    (void)fprintf(stderr, "holdfastd: %s: %s: %s: %s\n", c->file, key, file, what);
+    return false;
+}
+
+static bool
+is_readable(const struct config *c, const char *key, const char *file)
+{
+    char byte;
+    int fd = open(file, O_RDONLY | O_CLOEXEC);
+    bool is_good = fd >= 0 && read(fd, &byte, 1) >= 0;
+    if (!is_good)
+        (void)complain(c, key, file, strerror(errno));
+    if (fd >= 0)
+        (void)close(fd);
+    return is_good;
+}
+
+static bool
+check_client_files(const struct config *c)
+{
+    struct tls_fault fault;
+    bool is_good = is_readable(c, "client-cert", c->client_cert);
+    is_good = is_readable(c, "client-key", c->client_key) && is_good;
+    if (!is_good)
+        return false;
+    if (tls_check(c->client_cert, c->client_key, c->amqp_client_ca, &fault) == ST_OK)
+        return true;
+    if (fault.file != NULL && fault.file == c->amqp_client_ca)
+        return complain(c, "amqp-client-ca", fault.file, fault.reason);
+    bool is_key = fault.file == c->client_key;
+    return complain(c, is_key ? "client-key" : "client-cert",
+                    is_key ? c->client_key : c->client_cert,
+                    fault.is_mismatch ? "it is not the key of client-cert"
+                                      : fault.reason);
+}
+
+static bool
+check_cluster_files(const struct config *c)
+{
+    const struct cluster_tls_options options = {.id = c->node_id,
+                                                .ca_file = c->cluster_ca,
+                                                .cert_file = c->cluster_cert,
+                                                .key_file = c->cluster_key};
+    struct tls *t = NULL;
+    char why[TLS_WHY_MAX];
+    bool is_good = is_readable(c, "cluster-ca", c->cluster_ca);
+    is_good = is_readable(c, "cluster-cert", c->cluster_cert) && is_good;
+    is_good = is_readable(c, "cluster-key", c->cluster_key) && is_good;
+    if (!is_good)
+        return false;
+    if (cluster_tls_open(&options, why, &t) != ST_OK) {
+        (void)fprintf(stderr,
+                      "holdfastd: %s: cluster-ca, cluster-cert, cluster-key: "
+                      "%s\n",
+                      c->file, why);
+        return false;
+    }
+    cluster_tls_free(t);
+    return true;
+}
+
+/* May files be made in the folder that file is in? errno, or 0. */
+static int
+try_folder(const char *file)
+{
+    const char *slash = strrchr(file, '/');
+    size_t size = slash == NULL ? 0 : (size_t)(slash - file) + 1;
+    char *folder = size == 0 ? strdup(".") : strndup(file, size);
+    int error = folder == NULL || access(folder, W_OK | X_OK) != 0 ? errno : 0;
+    free(folder);
+    return error;
+}
+
+/* One that is not there yet is made later, by `data init`. */
+static bool
+check_data_dir(const struct config *c)
+{
+    struct stat s;
+    if (stat(c->data_dir, &s) != 0 && errno == ENOENT)
+        return true;
+    if (access(c->data_dir, R_OK | W_OK | X_OK) != 0)
+        return complain(c, "data-dir", c->data_dir, strerror(errno));
+    return S_ISDIR(s.st_mode) ||
+           complain(c, "data-dir", c->data_dir, strerror(ENOTDIR));
+}
+
+static bool
+check_log_file(const struct config *c)
+{
+    if (c->log_file[0] == '\0' || access(c->log_file, W_OK) == 0)
+        return true;
+    int error = errno == ENOENT ? try_folder(c->log_file) : errno;
+    return error == 0 || complain(c, "log-file", c->log_file, strerror(error));
+}
+
+/* Folders below /run are made by the service manager, the data directory see above. */
+static bool
+check_control_socket(const struct config *c)
+{
+    const char *socket = c->control_socket;
+    bool is_made_later = strncmp(socket, "/run/", 5) == 0 ||
+                         strncmp(socket, c->data_dir, strlen(c->data_dir)) == 0;
+    if (strlen(socket) >= sizeof((struct sockaddr_un *)NULL)->sun_path)
+        return complain(c, "control-socket", socket, strerror(ENAMETOOLONG));
+    int error = try_folder(socket);
+    return error == 0 || (error == ENOENT && is_made_later) ||
+           complain(c, "control-socket", socket, strerror(error));
+}
+
+static bool
+check_read(const struct config *c)
+{
+    char boot_id[256];
+    bool is_good = is_readable(c, "--config", c->file);
+    if (config_boot_id(c->boot_id_file, boot_id, sizeof boot_id) != ST_OK)
+        is_good = complain(c, "boot-id-file", c->boot_id_file, strerror(errno));
+    return is_good;
+}
+
+int
+config_check(const struct config *c, const char *user)
+{
+    struct config_user as;
+    bool is_good = config_listen_check(c);
+    if (config_user_become(c, user, &as) != ST_OK)
+        return EXIT_FAILED;
+    is_good = check_read(c) && is_good;
+    const char *cwd = as.cwd + (as.cwd[0] == '-'); /* systemd's "may be missing" */
+    if (cwd[0] == '/' && chdir(cwd) != 0 && cwd == as.cwd)
+        is_good = complain(c, "WorkingDirectory", cwd, strerror(errno));
+    is_good = check_client_files(c) && is_good;
+    is_good = check_cluster_files(c) && is_good;
+    is_good = check_data_dir(c) && is_good;
+    is_good = check_log_file(c) && is_good;
+    is_good = check_control_socket(c) && is_good;
+    (void)fprintf(is_good ? stdout : stderr, "%s%s: %s, looked at as user %s (%s)\n",
+                  is_good ? "" : "holdfastd: ", c->file, is_good ? "good" : "not good",
+                  as.name, as.why);
+    return is_good ? EXIT_DONE : EXIT_FAILED;
+}

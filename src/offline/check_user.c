@@ -1,0 +1,179 @@
+/* Config user: the first that there is: --user; whoever runs this, unless that is root;
+ * the systemd unit's user; the owner of the data directory. */
+#include "offline/check_user.h"
+
+#include <errno.h>
+#include <glob.h>
+#include <grp.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define UNIT       "holdfast.service"
+#define LINE_BYTES 1024
+#define PATH_BYTES 512
+
+/* Where systemd looks for units; the first that has it counts. */
+static const char *const FOLDERS[] = {
+    "/etc/systemd/system",     "/run/systemd/system", "/usr/local/lib/systemd/system",
+    "/usr/lib/systemd/system", "/lib/systemd/system",
+};
+#define FOLDER_COUNT (sizeof FOLDERS / sizeof FOLDERS[0])
+
+static bool
+is_same_file(const char *a, const char *b)
+{
+    struct stat of_a;
+    struct stat of_b;
+    return stat(a, &of_a) == 0 && stat(b, &of_b) == 0 && of_a.st_dev == of_b.st_dev &&
+           of_a.st_ino == of_b.st_ino;
+}
+
+static void
+take(const char *line, const char *key, char *out, int size)
+{
+    size_t length = strlen(key);
+    if (strncmp(line, key, length) == 0)
+        (void)snprintf(out, (size_t)size, "%.*s", size - 1, line + length);
+}
+
+/* Takes what counts out of a unit or a snippet for one; a later line wins. False: it
+ * cannot be read. */
+static bool
+read_unit(const char *path, const char *config, struct config_user *u, bool *is_ours)
+{
+    static const char option[] = "--config ";
+    char line[LINE_BYTES];
+    FILE *f = fopen(path, "re");
+    if (f == NULL)
+        return false;
+    while (fgets(line, sizeof line, f) != NULL) { /* bound: the file */
+        line[strcspn(line, "\r\n")] = '\0';
+        take(line, "User=", u->name, sizeof u->name);
+        take(line, "WorkingDirectory=", u->cwd, sizeof u->cwd);
+        char *file = strstr(line, option);
+        if (file == NULL || line[0] == '#')
+            continue;
+        file += sizeof option - 1;
+        file[strcspn(file, " \t")] = '\0';
+        *is_ours = *is_ours || is_same_file(file, config);
+    }
+    (void)fclose(f);
+    return true;
+}
+
+/* What `systemctl edit` made. */
+static void
+read_snippets(const char *root,
+              const char *config,
+              struct config_user *u,
+              bool *is_ours)
+{
+    char pattern[PATH_BYTES];
+    for (size_t i = FOLDER_COUNT; i-- > 0;) {
+        glob_t found;
+        (void)snprintf(pattern, sizeof pattern, "%s%s/" UNIT ".d/*.conf", root,
+                       FOLDERS[i]);
+        if (glob(pattern, 0, NULL, &found) != 0)
+            continue;
+        for (size_t k = 0; k < found.gl_pathc; k++)
+            (void)read_unit(found.gl_pathv[k], config, u, is_ours);
+        globfree(&found);
+    }
+}
+
+enum status
+config_user_of_unit(const char *root, const char *config, struct config_user *ret_user)
+{
+    char path[PATH_BYTES];
+    struct config_user u = {.name = "root", .cwd = "/"};
+    bool is_ours = false;
+    size_t i = 0;
+    do {
+        if (i == FOLDER_COUNT)
+            return ST_NOTFOUND;
+        (void)snprintf(path, sizeof path, "%s%s/" UNIT, root, FOLDERS[i++]);
+    } while (!read_unit(path, config, &u, &is_ours));
+    read_snippets(root, config, &u, &is_ours);
+    if (!is_ours)
+        return ST_NOTFOUND;
+    (void)snprintf(u.why, sizeof u.why, "%s", path);
+    *ret_user = u;
+    return ST_OK;
+}
+
+/* A user may have no name here, only a number: that of a container, for example. */
+static bool
+find(const char *name, uid_t *ret_uid, gid_t *ret_gid)
+{
+    char *end = NULL;
+    const struct passwd *p = getpwnam(name);
+    unsigned long id = strtoul(name, &end, 10);
+    bool is_number = name[0] >= '0' && name[0] <= '9' && *end == '\0';
+    if (p == NULL && !is_number)
+        return false;
+    if (p == NULL)
+        p = getpwuid((uid_t)id);
+    *ret_uid = p != NULL ? p->pw_uid : (uid_t)id;
+    *ret_gid = p != NULL ? p->pw_gid : (gid_t)id;
+    return true;
+}
+
+static void
+name_id(uid_t id, struct config_user *u)
+{
+    const struct passwd *p = getpwuid(id);
+    if (p != NULL)
+        (void)snprintf(u->name, sizeof u->name, "%s", p->pw_name);
+    else
+        (void)snprintf(u->name, sizeof u->name, "%u", (unsigned)id);
+}
+
+static void
+choose(const struct config *c, const char *named, struct config_user *u)
+{
+    struct stat data;
+    if (named != NULL) {
+        (void)snprintf(u->name, sizeof u->name, "%s", named);
+        (void)snprintf(u->why, sizeof u->why, "--user");
+    } else if (geteuid() != 0) {
+        name_id(geteuid(), u);
+        (void)snprintf(u->why, sizeof u->why, "who runs this");
+    } else if (config_user_of_unit("", c->file, u) == ST_OK) {
+        return;
+    } else if (stat(c->data_dir, &data) == 0) {
+        name_id(data.st_uid, u);
+        (void)snprintf(u->why, sizeof u->why, "the owner of %.400s", c->data_dir);
+    } else {
+        name_id(0, u);
+        (void)snprintf(u->why, sizeof u->why, "who runs this; --user names another");
+    }
+}
+
+enum status
+config_user_become(const struct config *c,
+                   const char *named,
+                   struct config_user *ret_user)
+{
+    memset(ret_user, 0, sizeof *ret_user);
+    choose(c, named, ret_user);
+    uid_t uid;
+    gid_t gid;
+    if (!find(ret_user->name, &uid, &gid)) {
+        (void)fprintf(stderr, "holdfastd: there is no user '%s' (%s)\n", ret_user->name,
+                      ret_user->why);
+        return ST_DENIED;
+    }
+    if (uid == geteuid())
+        return ST_OK;
+    if (initgroups(ret_user->name, gid) != 0 || setresgid(gid, gid, gid) != 0 ||
+        setresuid(uid, uid, uid) != 0) {
+        (void)fprintf(stderr, "holdfastd: only root can look as user '%s' (%s): %s\n",
+                      ret_user->name, ret_user->why, strerror(errno));
+        return ST_DENIED;
+    }
+    return ST_OK;
+}

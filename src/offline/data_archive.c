@@ -1,0 +1,115 @@
+/* Data: the snapshot is loaded for its catalogue, then one segment after the other is read. */
+#include "offline/data_archive.h"
+
+#include "archive/disk/dir.h"
+#include "archive/listing.h"
+#include "base/crc32c.h"
+#include "server/log_trial.h"
+
+#include <stdio.h>
+
+static enum status
+load_catalogue(const char *dir, uint64_t index, struct archive_listing *ret_listing)
+{
+    struct state *state = NULL;
+    enum status st = log_trial_load_snapshot(dir, index, &state);
+    if (st == ST_OK)
+        (void)archive_listing_make(state, NULL, 0, ret_listing);
+    state_free(state);
+    return st;
+}
+
+/* What is wrong with its file, or NULL. */
+static const char *
+find_fault(const struct archive_files *files, const struct listed_segment *s)
+{
+    struct blob *bytes = blob_new(s->size_bytes);
+    const char *fault = NULL;
+    enum status st = files->read(files->ctx, s->name, 0, s->size_bytes, bytes->data);
+    if (st != ST_OK)
+        fault = st == ST_NOTFOUND ? "missing or short" : "cannot be read";
+    else if (crc32c(0, bytes->data, s->size_bytes) != s->crc)
+        fault = "not what its checksum says";
+    blob_put(bytes);
+    return fault;
+}
+
+/* Returns true if the node has none of the bytes that the snapshot lists for the segment.
+ *
+ * The file of a dropped segment can exist again for a moment. At a start, log recovery
+ * appends the messages that are newer than the snapshot before it reaches the drop. The
+ * bytes that the snapshot lists are then a hole, which reads as zeros. */
+static bool
+is_absent(const struct archive_files *files, const struct listed_segment *s)
+{
+    uint8_t first = 0;
+    enum status st = files->read(files->ctx, s->name, 0, 1, &first);
+    if (st != ST_OK || first != 0)
+        return st == ST_NOTFOUND;
+    struct blob *bytes = blob_new(s->size_bytes);
+    bool is_hole =
+        files->read(files->ctx, s->name, 0, s->size_bytes, bytes->data) == ST_OK;
+    for (size_t i = 0; is_hole && i < s->size_bytes; i++)
+        is_hole = bytes->data[i] == 0;
+    blob_put(bytes);
+    return is_hole;
+}
+
+static struct disk_finding
+finding_of(struct segment_name name, const char *fault)
+{
+    struct disk_finding f = {.kind = DISK_FILE_ARCHIVE, .is_damaged = true};
+    char file[SEGMENT_FILE_BYTES];
+    segment_name_format(name, file);
+    (void)snprintf(f.file, sizeof f.file, "archive/%s", file);
+    (void)snprintf(f.what, sizeof f.what,
+                   "%s; the running node fetches it, if another has it", fault);
+    return f;
+}
+
+uint32_t
+data_check_archives(const char *dir,
+                    uint64_t snapshot_index,
+                    void (*found_cb)(void *ctx, const struct disk_finding *finding),
+                    void *ctx)
+{
+    const struct archive_files files = archive_folder(dir);
+    struct disk_finding rest = {.kind = DISK_FILE_ARCHIVE, .file = "archive"};
+    struct archive_listing listing;
+    uint32_t begun_topic = 0; /* of the last file that was there */
+    uint32_t whole = 0, absent = 0, damaged = 0;
+    if (snapshot_index == 0 || !archive_folder_exists(dir))
+        return 0;
+    enum status st = load_catalogue(dir, snapshot_index, &listing);
+    if (st != ST_OK) {
+        rest.is_damaged = true;
+        (void)snprintf(rest.what, sizeof rest.what,
+                       "the catalogue in the snapshot cannot be read: %s",
+                       status_name(st));
+        found_cb(ctx, &rest);
+        return 1;
+    }
+    for (size_t i = 0; i < listing.segment_count; i++) {
+        const struct listed_segment *s = &listing.segments[i];
+        if (s->name.topic != begun_topic && is_absent(&files, s)) {
+            absent++;
+            continue;
+        }
+        begun_topic = s->name.topic;
+        const char *fault = find_fault(&files, s);
+        if (fault == NULL) {
+            whole++;
+            continue;
+        }
+        const struct disk_finding finding = finding_of(s->name, fault);
+        found_cb(ctx, &finding);
+        damaged++;
+    }
+    (void)snprintf(rest.what, sizeof rest.what,
+                   "%u of the snapshot's %zu segments are whole; %u of the oldest are "
+                   "gone, and may have been dropped since",
+                   whole, listing.segment_count, absent);
+    found_cb(ctx, &rest);
+    archive_listing_fini(&listing);
+    return damaged;
+}

@@ -1,0 +1,12 @@
+# Operations on a stopped node: init, join, recover, restore and check.
+noinst_LIBRARIES += src/offline/liboffline.a
+src_offline_liboffline_a_SOURCES = \
+	src/offline/check_config.c src/offline/check_config.h \
+	src/offline/check_listen.c src/offline/check_listen.h \
+	src/offline/check_user.c src/offline/check_user.h \
+	src/offline/data.c src/offline/data.h \
+	src/offline/data_archive.c src/offline/data_archive.h \
+	src/offline/init.c src/offline/init.h \
+	src/offline/join.c src/offline/join.h \
+	src/offline/recover.c src/offline/recover.h \
+	src/offline/restore.c

@@ -1,0 +1,183 @@
+/* Recover: one entry after all others, in a new term, says that this node is the only
+ * member: at its next start it leads, and everything before that entry counts as
+ * committed. */
+#include "offline/recover.h"
+
+#include "base/crc32c.h"
+#include "base/exit_code.h"
+#include "base/json.h"
+#include "offline/data.h"
+#include "queue/salvage.h"
+#include "raft/disk/disk.h"
+#include "raft/members.h"
+#include "raft/rlog.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+struct recovery {
+    struct rlog_disk *log;
+    uint64_t last_index;
+    uint64_t last_term;
+    struct rlog_members members; /* the newest there */
+    bool is_written;             /* that this node is the only one */
+};
+
+static void
+say_plan(const struct recovery *r, uint64_t id)
+{
+    (void)fprintf(stderr,
+                  "Node %llu has entries up to %llu, the last one of term %llu. The "
+                  "members are",
+                  (unsigned long long)id, (unsigned long long)r->last_index,
+                  (unsigned long long)r->last_term);
+    for (uint32_t i = 0; i < r->members.count; i++)
+        (void)fprintf(stderr, " %llu%s", (unsigned long long)r->members.members[i].id,
+                      r->members.members[i].is_voter ? "" : " (stand-by)");
+    (void)fprintf(
+        stderr,
+        ".\n\n"
+        "It is to become the only member. What other nodes have and this one has not\n"
+        "is lost for ever: messages that were confirmed, and the marks of messages\n"
+        "that were acknowledged, which will be delivered again. Do it only when a\n"
+        "majority of the nodes cannot come back, and only on the node that has the\n"
+        "most (compare term and last entry: holdfastctl data check).\n\n"
+        "No other node may ever start again with the data that it has: there would\n"
+        "be two clusters.\n\n");
+}
+
+static void
+say_done(uint64_t id)
+{
+    (void)printf(
+        "Recovered: node %llu is the only member. Start it.\n"
+        "Each other node comes back as a new one, with the id that it had or another:\n"
+        "move its data directory away, then cluster invite, cluster join, start it,\n"
+        "cluster add: holdfast-cluster(7), ADDING A NODE.\n",
+        (unsigned long long)id);
+}
+
+/* The new members, in a term of their own. */
+static enum status
+write_entry(struct recovery *r, uint64_t id)
+{
+    struct rlog_members alone = {.count = 1};
+    struct bytes payload = {0};
+    alone.members[0] = *rlog_members_find(&r->members, id);
+    alone.members[0].is_voter = true;
+    uint64_t term = r->log->found.term + 1;
+    enum status st = r->log->ops->write_term(r->log->ctx, term, 0);
+    if (st != ST_OK)
+        return st;
+    rlog_members_encode(&alone, &payload);
+    struct rlog_entry e = {
+        .index = r->last_index + 1,
+        .term = term,
+        .type = RLOG_CHANGE,
+        .is_sync = true,
+        .crc = crc32c(0, payload.data, payload.size),
+        .blob = blob_copy(slice_of(payload.data, payload.size)),
+        .size = (uint32_t)payload.size,
+    };
+    (void)r->log->ops->append(r->log->ctx, &e, 1);
+    blob_put(e.blob);
+    bytes_fini(&payload);
+    return ST_OK;
+}
+
+static int
+go_on(const struct recover_options *o, struct recovery *r)
+{
+    const struct rlog_found *found = &r->log->found;
+    uint64_t id = o->config->node_id;
+    r->last_index = found->first_index + found->count - 1;
+    r->last_term =
+        found->count > 0 ? found->entries[found->count - 1].term : found->snapshot.term;
+    if (rlog_found_members(r->log, &r->members) != ST_OK ||
+        rlog_members_find(&r->members, id) == NULL) {
+        (void)fprintf(stderr, "holdfastd: this node's log does not name it as a "
+                              "member: it cannot go on alone\n");
+        return EXIT_FAILED;
+    }
+    if (rlog_members_is_sole_voter(&r->members, id)) {
+        if (!o->is_json)
+            (void)printf("Nothing to do: node %llu is the only voter already. Start "
+                         "it.\n",
+                         (unsigned long long)id);
+        return EXIT_DONE;
+    }
+    say_plan(r, id);
+    if (!data_is_confirmed(o->is_sure))
+        return EXIT_USAGE;
+    if (write_entry(r, id) != ST_OK) {
+        (void)fprintf(stderr, "holdfastd: %s\n", strerror(errno));
+        return EXIT_FAILED;
+    }
+    r->is_written = true;
+    return EXIT_DONE;
+}
+
+static void
+report_json(const struct recovery *r, uint64_t id, int code)
+{
+    struct bytes out = {0};
+    struct json_writer w;
+    json_write_begin(&w, &out);
+    json_object_begin(&w, NULL);
+    json_put_u64(&w, "node", id);
+    json_put_u64(&w, "last_index", r->last_index);
+    json_put_u64(&w, "last_term", r->last_term);
+    json_put_bool(&w, "recovered", code == EXIT_DONE);
+    json_put_u64(&w, "exit", (uint64_t)code);
+    json_object_end(&w);
+    (void)printf("%.*s\n", (int)out.size, (const char *)out.data);
+    bytes_fini(&out);
+}
+
+int
+recover(const struct recover_options *o)
+{
+    const struct config *c = o->config;
+    char boot_id[DISK_BOOT_ID_MAX + 1];
+    struct disk *d = NULL;
+    struct disk_error error;
+    struct recovery r = {0};
+    struct disk_options options = {
+        .dir = c->data_dir,
+        .node_id = c->node_id,
+        .boot_id = boot_id,
+        .salvage_cb = entry_has_damaged_bodies,
+    };
+    if (config_boot_id(c->boot_id_file, boot_id, sizeof boot_id) != ST_OK) {
+        (void)fprintf(stderr, "holdfastd: %s: %s\n", c->boot_id_file, strerror(errno));
+        return EXIT_FAILED;
+    }
+    if (data_become_owner(c->data_dir) != EXIT_DONE)
+        return EXIT_FAILED;
+    config_cluster_id(c, options.cluster_id);
+    enum status st = disk_open(&options, &d, &error);
+    int code = EXIT_FAILED;
+    if (st != ST_OK) {
+        code = data_fail(st, &error);
+    } else {
+        r.log = disk_rlog(d);
+        if (disk_is_rejoining(d))
+            (void)fprintf(stderr, "holdfastd: this node has lost its data and waits "
+                                  "for the others: it cannot go on alone\n");
+        else
+            code = go_on(o, &r);
+        r.log->ops->found_done(r.log->ctx);
+        st = disk_close(d, true);
+        if (code == EXIT_DONE && st != ST_OK) {
+            (void)fprintf(stderr, "holdfastd: %s could not be written whole\n",
+                          c->data_dir);
+            code = EXIT_FAILED;
+        }
+        if (code == EXIT_DONE && r.is_written && !o->is_json)
+            say_done(c->node_id);
+    }
+    if (o->is_json)
+        report_json(&r, c->node_id, code);
+    return code;
+}

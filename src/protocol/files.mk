@@ -1,0 +1,6 @@
+# The interface between sockets and protocols.
+noinst_LIBRARIES += src/protocol/libprotocol.a
+src_protocol_libprotocol_a_SOURCES = \
+	src/protocol/output.c src/protocol/output.h \
+	src/protocol/protocol.h \
+	src/protocol/stream.h

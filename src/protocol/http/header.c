@@ -1,0 +1,167 @@
+/* Head: reading the parts of an HTTP request's head. What they mean is for handshake.c and
+ * src/protocol/http. */
+#include "protocol/http/header.h"
+
+#include "base/text.h"
+
+#include <string.h>
+
+#define METHOD_MAX      32
+#define HOST_NAME_BYTES 255
+
+bool
+head_is_token_char(uint8_t c)
+{
+    if ((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9'))
+        return true;
+    return c == '-' || (c != 0 && strchr("!#$%&'*+.^_`|~", c) != NULL);
+}
+
+bool
+head_is_same_word(struct slice word, const char *lower_case)
+{
+    for (size_t i = 0; i < word.size; i++) { /* mostly the first one differs */
+        uint8_t c = word.data[i];
+        if (c >= 'A' && c <= 'Z')
+            c = (uint8_t)(c + ('a' - 'A'));
+        if (c != (uint8_t)lower_case[i] || c == 0)
+            return false;
+    }
+    return lower_case[word.size] == '\0';
+}
+
+static bool
+is_blank(uint8_t c)
+{
+    return c == ' ' || c == '\t';
+}
+
+struct slice
+head_trim(struct slice s)
+{
+    while (s.size > 0 && is_blank(s.data[0]))
+        s = slice_of(s.data + 1, s.size - 1);
+    while (s.size > 0 && is_blank(s.data[s.size - 1]))
+        s.size--;
+    return s;
+}
+
+struct slice
+head_next_line(struct slice *text)
+{
+    const uint8_t *end = memchr(text->data, '\n', text->size);
+    struct slice line = slice_of(text->data, (size_t)(end - text->data) - 1);
+    *text = slice_of(end + 1, text->size - line.size - 2);
+    return line;
+}
+
+/* Visible characters, blanks and bytes above ASCII: no control characters. Runs in large
+ * steps over what JSON would not escape. */
+static bool
+is_field_value(struct slice s)
+{
+    if (s.size > 0 && memchr(s.data, 0x7f, s.size) != NULL)
+        return false;
+    for (size_t at = 0;; at++) {
+        at += json_plain_size(slice_of(s.data + at, s.size - at));
+        if (at == s.size)
+            return true;
+        if (s.data[at] < 0x20 && s.data[at] != '\t')
+            return false;
+    }
+}
+
+bool
+head_split_line(struct slice line, struct slice *ret_name, struct slice *ret_value)
+{
+    size_t size = 0;
+    while (size < line.size && head_is_token_char(line.data[size]))
+        size++;
+    if (size == 0 || size == line.size || line.data[size] != ':')
+        return false; /* a folded line begins with a blank, which is no name */
+    struct slice value =
+        head_trim(slice_of(line.data + size + 1, line.size - size - 1));
+    if (!is_field_value(value))
+        return false;
+    *ret_name = slice_of(line.data, size);
+    *ret_value = value;
+    return true;
+}
+
+bool
+head_list_has(struct slice list, const char *word)
+{
+    while (list.size > 0) {
+        const uint8_t *comma = memchr(list.data, ',', list.size);
+        size_t size = comma == NULL ? list.size : (size_t)(comma - list.data);
+        if (head_is_same_word(head_trim(slice_of(list.data, size)), word))
+            return true;
+        size_t step = comma == NULL ? size : size + 1;
+        list = slice_of(list.data + step, list.size - step);
+    }
+    return false;
+}
+
+static bool
+is_host_char(uint8_t c)
+{
+    if ((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9'))
+        return true;
+    return c != 0 && strchr("-._~%!$&'()*+,;=", c) != NULL;
+}
+
+static bool
+is_port(struct slice s)
+{
+    for (size_t i = 0; i < s.size; i++)
+        if (s.data[i] < '0' || s.data[i] > '9')
+            return false;
+    return s.size <= 5;
+}
+
+bool
+head_split_host(struct slice value, struct slice *ret_name)
+{
+    size_t size = 0;
+    if (value.size > 0 && value.data[0] == '[') {
+        const uint8_t *close = memchr(value.data, ']', value.size);
+        if (close == NULL)
+            return false;
+        size = (size_t)(close - value.data) + 1;
+        for (size_t i = 1; i + 1 < size; i++)
+            if (value.data[i] != ':' && !is_host_char(value.data[i]))
+                return false;
+    } else {
+        while (size < value.size && is_host_char(value.data[size]))
+            size++;
+    }
+    if (size == 0 || size > HOST_NAME_BYTES)
+        return false;
+    if (size < value.size &&
+        (value.data[size] != ':' ||
+         !is_port(slice_of(value.data + size + 1, value.size - size - 1))))
+        return false;
+    *ret_name = slice_of(value.data, size);
+    return true;
+}
+
+bool
+head_is_hopeless(struct slice data)
+{
+    size_t method = 0;
+    while (method < data.size && head_is_token_char(data.data[method]))
+        method++;
+    if (method > METHOD_MAX ||
+        (method < data.size && (method == 0 || data.data[method] != ' ')))
+        return true;
+    if (data.size == 0)
+        return false;
+    const uint8_t *at = data.data;
+    const uint8_t *end = slice_end(data);
+    while ((at = memchr(at, '\n', (size_t)(end - at))) != NULL) {
+        if (at == data.data || at[-1] != '\r')
+            return true;
+        at++;
+    }
+    return memchr(data.data, 0, data.size) != NULL;
+}

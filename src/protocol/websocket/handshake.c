@@ -1,0 +1,191 @@
+/* HTTP: reading the head of the one request that we take.
+ *
+ * Not a web server: no other method, version, query, body or connection reuse. The
+ * grammar is header.c's; names of queues are host.c's.
+ *
+ * What cannot be HTTP is refused as soon as it is seen; what is HTTP but not ours only
+ * at the end of its head, so that the 400 meets a client that has said its say. */
+#include "protocol/websocket/handshake.h"
+
+#include "base/limits.h"
+#include "base/text.h"
+#include "protocol/http/header.h"
+#include "protocol/websocket/extensions.h"
+
+#include <openssl/evp.h>
+#include <string.h>
+
+#define KEY_SIZE    24 /* 16 bytes in base64 */
+#define KEY_BYTES   16
+#define SHA1_BYTES  20
+#define ACCEPT_SIZE 28 /* 20 bytes in base64 */
+
+/* What the headers said so far. */
+struct head {
+    struct slice path;
+    struct slice host;
+    struct slice key;
+    struct slice origin;
+    struct deflate_offer deflate;
+    unsigned hosts;
+    unsigned keys;
+    unsigned versions;
+    unsigned origins;
+    bool has_upgrade;
+    bool has_connection;
+};
+
+static bool
+is_good_key(struct slice key)
+{
+    return key.size == KEY_SIZE && key.data[KEY_SIZE - 1] == '=' &&
+           key.data[KEY_SIZE - 2] == '=' && base64_is_valid(key);
+}
+
+/* False: the request is refused. */
+static bool
+use_header(struct head *h, struct slice name, struct slice value)
+{
+    if (head_is_same_word(name, "host"))
+        return ++h->hosts == 1 && head_split_host(value, &h->host);
+    if (head_is_same_word(name, "upgrade")) {
+        h->has_upgrade = h->has_upgrade || head_list_has(value, "websocket");
+        return true;
+    }
+    if (head_is_same_word(name, "connection")) {
+        h->has_connection = h->has_connection || head_list_has(value, "upgrade");
+        return true;
+    }
+    if (head_is_same_word(name, "sec-websocket-version"))
+        return ++h->versions == 1 && slice_equal(value, slice_of("13", 2));
+    if (head_is_same_word(name, "sec-websocket-key")) {
+        h->key = value;
+        return ++h->keys == 1 && is_good_key(value);
+    }
+    if (head_is_same_word(name, "origin")) {
+        h->origin = value;
+        return ++h->origins == 1;
+    }
+    if (head_is_same_word(name, "sec-websocket-extensions")) {
+        extensions_read(value, &h->deflate);
+        return true;
+    }
+    if (head_is_same_word(name, "content-length"))
+        return slice_equal(value, slice_of("0", 1));
+    return !head_is_same_word(name, "transfer-encoding");
+}
+
+static bool
+read_header(struct head *h, struct slice line)
+{
+    struct slice name;
+    struct slice value;
+    return head_split_line(line, &name, &value) && use_header(h, name, value);
+}
+
+static bool
+read_request_line(struct slice line, struct slice *ret_path)
+{
+    static const char begin[] = "GET /", end[] = " HTTP/1.1";
+    size_t around = strlen(begin) + strlen(end);
+    if (line.size < around || !slice_begins_with(line, begin) ||
+        memcmp(slice_end(line) - strlen(end), end, strlen(end)) != 0)
+        return false;
+    *ret_path = slice_of(line.data + strlen(begin), line.size - around);
+    return memchr(ret_path->data, ' ', ret_path->size) == NULL &&
+           memchr(ret_path->data, '?', ret_path->size) == NULL;
+}
+
+/* head: from the request line to the CR LF of the last header. */
+static bool
+read_head(struct slice head, struct head *h)
+{
+    if (!read_request_line(head_next_line(&head), &h->path))
+        return false;
+    for (unsigned count = 0; head.size > 0; count++)
+        if (count == LIMIT_HTTP_HEADERS || !read_header(h, head_next_line(&head)))
+            return false;
+    return h->hosts == 1 && h->keys == 1 && h->versions == 1 && h->has_upgrade &&
+           h->has_connection;
+}
+
+enum http_outcome
+http_parse(struct slice data, struct http_upgrade *ret_upgrade, size_t *ret_used)
+{
+    size_t seen = data.size < LIMIT_HTTP_HEAD_BYTES ? data.size : LIMIT_HTTP_HEAD_BYTES;
+    const uint8_t *end = seen == 0 ? NULL : memmem(data.data, seen, "\r\n\r\n", 4);
+    struct slice head =
+        slice_of(data.data, end == NULL ? seen : (size_t)(end - data.data) + 2);
+    if (head_is_hopeless(head))
+        return HTTP_REFUSE;
+    if (end == NULL)
+        return seen == LIMIT_HTTP_HEAD_BYTES ? HTTP_REFUSE : HTTP_NEED_MORE;
+    struct head h = {0};
+    if (!read_head(head, &h))
+        return HTTP_REFUSE;
+    *ret_upgrade = (struct http_upgrade){
+        .host = h.host,
+        .path = h.path,
+        .key = h.key,
+        .origin = h.origin,
+        .has_deflate = h.deflate.is_taken,
+        .server_max_window_bits = h.deflate.is_taken ? h.deflate.server_bits : 15,
+        .reply_window_bits = h.deflate.has_server_bits,
+    };
+    *ret_used = head.size + 2;
+    return HTTP_UPGRADE;
+}
+
+/* RFC 6455 section 4.2.2, 5.4. False: the library failed. */
+static bool
+accept_value(struct slice key, uint8_t out[ACCEPT_SIZE])
+{
+    static const char guid[] = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
+    uint8_t text[KEY_SIZE + sizeof(guid) - 1];
+    uint8_t hash[EVP_MAX_MD_SIZE];
+    unsigned size = 0;
+    if (key.size != KEY_SIZE)
+        return false;
+    memcpy(text, key.data, KEY_SIZE);
+    memcpy(text + KEY_SIZE, guid, sizeof(guid) - 1);
+    if (EVP_Digest(text, sizeof(text), hash, &size, EVP_sha1(), NULL) != 1 ||
+        size != SHA1_BYTES)
+        return false;
+    base64_encode(slice_of(hash, SHA1_BYTES), out);
+    return true;
+}
+
+void
+http_accept(const struct http_upgrade *upgrade, struct bytes *out)
+{
+    uint8_t accept[ACCEPT_SIZE];
+    if (!accept_value(upgrade->key, accept)) {
+        http_refusal(out);
+        return;
+    }
+    bytes_put_text(out, "HTTP/1.1 101 Switching Protocols\r\n"
+                        "Upgrade: websocket\r\n"
+                        "Connection: Upgrade\r\n"
+                        "Sec-WebSocket-Accept: ");
+    bytes_put(out, accept, sizeof(accept));
+    if (upgrade->has_deflate)
+        bytes_put_text(out, "\r\nSec-WebSocket-Extensions: permessage-deflate; "
+                            "server_no_context_takeover; client_no_context_takeover");
+    if (upgrade->has_deflate && upgrade->reply_window_bits) {
+        bytes_put_text(out, "; server_max_window_bits=");
+        bytes_put_decimal(out, upgrade->server_max_window_bits);
+    }
+    bytes_put_text(out, "\r\n\r\n");
+}
+
+void
+http_refusal(struct bytes *out)
+{
+    bytes_put_text(out, "HTTP/1.1 400 Bad Request\r\n"
+                        "Content-Type: text/plain\r\n"
+                        "Content-Length: 12\r\n"
+                        "Connection: close\r\n"
+                        "Sec-WebSocket-Version: 13\r\n" /* RFC 6455 section 4.4 */
+                        "\r\n"
+                        "Bad request\n");
+}

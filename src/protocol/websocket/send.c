@@ -1,0 +1,219 @@
+/* WebSocket: from parcels to frames.
+ *
+ * A body is in memory once, however many subscribers it goes to. Copied into the output
+ * of each, a message of 1 MiB would take a GiB for a thousand that do not read. So most
+ * of a long body stays where it is: the output has what comes before and after it, and
+ * borrows the rest. What is copied fills the record before it, so that there are no
+ * more records than with a copy.
+ *
+ * Packed bodies are long-lived too: subscribers of a copy queue get the same text,
+ * which is packed once for all of them. */
+#include "protocol/websocket/internal.h"
+
+#include <assert.h>
+
+#define DEFLATE_MIN_BYTES 1024
+#define HEAD_BYTES_MAX    10
+#define LONG_BYTES        (3 * OUTPUT_RECORD_BYTES) /* of a body: it is not copied */
+#define BEFORE_BODY_MOST  512                       /* with the frame's head */
+
+/* Ends the text frame that began there. */
+static void
+end_frame(struct stream *s, size_t begin)
+{
+    const struct websocket *ws = s->state;
+    const struct websocket_tools *tools = s->tools;
+    struct bytes *out = &s->out.data;
+    if (ws->window_bits != 0 && out->size - begin >= DEFLATE_MIN_BYTES + HEAD_BYTES_MAX)
+        ws_encode_end_deflate(out, begin, WS_TEXT, tools->codec, ws->window_bits);
+    else
+        ws_encode_end(out, begin, WS_TEXT);
+}
+
+/* --- Replies --- */
+
+static void
+open_door(struct stream *s)
+{
+    struct websocket *ws = s->state;
+    ws->phase = WEBSOCKET_OPEN;
+    ws->decoder.pending.is_secret = ws->decoder.message.is_secret = false;
+    s->is_known = true;
+    s->due_ms = s->turn->now_ms; /* for pings, from now on */
+    /* A client that begins to listen for messages only when it has read the reply would
+     * miss those that came in the same read. */
+    output_end_record(&s->out);
+}
+
+static void
+after_reply(struct stream *s, const struct request *r)
+{
+    const struct websocket *ws = s->state;
+    switch (r->reply.after) {
+    case AFTER_NOTHING:
+        if (ws->phase == WEBSOCKET_LOGIN_WAIT) /* a login that failed */
+            s->ending = ENDING_SILENT;
+        break;
+    case AFTER_CLOSE:
+        s->ending = ENDING_SILENT;
+        break;
+    case AFTER_LOGOUT:
+        websocket_close(s, WS_CODE_LOGOUT, ENDING_LOGOUT);
+        break;
+    }
+}
+
+static void
+reply(struct stream *s, const struct request *r)
+{
+    const struct websocket *ws = s->state;
+    const struct websocket_tools *tools = s->tools;
+    struct bytes *out = output_begin(&s->out);
+    size_t begin = ws_encode_begin(out);
+    reply_format(r, &tools->options.names, out);
+    end_frame(s, begin);
+    if (ws->phase == WEBSOCKET_LOGIN_WAIT && r->reply.code == 0)
+        open_door(s);
+    if (request_is_remote(r))
+        s->is_busy = false;
+    after_reply(s, r);
+    if (s->ending == ENDING_NONE && ws->closing_code != 0 &&
+        s->unanswered_requests == 0)
+        websocket_close(s, ws->closing_code, ENDING_ANSWERED);
+}
+
+/* --- Deliveries --- */
+
+static void
+put_plain(struct stream *s, const struct delivery *d)
+{
+    struct bytes *out = &s->out.data;
+    size_t filled =
+        (output_unsent_bytes(&s->out) + BEFORE_BODY_MOST) % OUTPUT_RECORD_BYTES;
+    struct body_gap gap = {.from = OUTPUT_RECORD_BYTES - filled};
+    gap.size =
+        (d->fields.body_size - gap.from) / OUTPUT_RECORD_BYTES * OUTPUT_RECORD_BYTES;
+    size_t begin = ws_encode_begin(out);
+    size_t tail = delivery_format_around(d, gap, out);
+    ws_encode_end_around(out, begin, WS_TEXT, false, gap.size);
+    output_borrow(&s->out, d->body, gap.from, gap.size, tail);
+}
+
+/* The delivery's text, packed; borrowed from the thread's tools. NULL: not smaller. */
+static struct blob *
+pack(struct stream *s, const struct delivery *d)
+{
+    const struct websocket *ws = s->state;
+    struct websocket_tools *tools = s->tools;
+    struct packed_body *last = &tools->packed;
+    if (!d->has_id && last->body == d->body && last->window_bits == ws->window_bits &&
+        last->received_ms == d->fields.received_ms)
+        return last->frame;
+    struct bytes text = {0};
+    delivery_format(d, &text);
+    blob_put(last->body);
+    blob_put(last->frame);
+    *last = (struct packed_body){
+        .body = d->has_id ? NULL : blob_get(d->body),
+        .frame = ws_pack_payload(tools->codec, ws->window_bits,
+                                 slice_of(text.data, text.size)),
+        .received_ms = d->fields.received_ms,
+        .window_bits = ws->window_bits,
+    };
+    bytes_fini(&text);
+    return last->frame;
+}
+
+static void
+put_packed(struct stream *s, struct blob *frame)
+{
+    struct bytes *out = &s->out.data;
+    /* The last byte is copied: a frame ends in the output. */
+    size_t most = frame->size - 1;
+    size_t begin = ws_encode_begin(out);
+    bytes_put_u8(out, frame->data[most]);
+    ws_encode_end_around(out, begin, WS_TEXT, true, most);
+    output_borrow(&s->out, frame, 0, most, 1);
+}
+
+static void
+put_long(struct stream *s, const struct delivery *d)
+{
+    const struct websocket *ws = s->state;
+    struct blob *packed = ws->window_bits != 0 ? pack(s, d) : NULL;
+    if (packed != NULL)
+        put_packed(s, packed);
+    else
+        put_plain(s, d);
+}
+
+static void
+deliver(struct stream *s, const struct delivery *d)
+{
+    const struct websocket *ws = s->state;
+    struct bytes *out = output_begin_delivery(&s->out);
+    if (out == NULL) {
+        s->ending = ENDING_NO_MEMORY;
+        return;
+    }
+    if (d->fields.body_size < LONG_BYTES || s->out.borrowed.blob != NULL ||
+        d->fields.type == BODY_AMQP) {
+        size_t begin = ws_encode_begin(out);
+        delivery_format(d, out);
+        end_frame(s, begin);
+    } else {
+        put_long(s, d);
+    }
+    output_end_delivery(&s->out, ws->login, d->charge_bytes);
+}
+
+/* --- All parcels --- */
+
+static void
+tell(struct stream *s, const struct parcel *parcel)
+{
+    struct bytes *out = output_begin(&s->out);
+    size_t begin = ws_encode_begin(out);
+    if (parcel->kind == PARCEL_NOTICE)
+        notice_format(CONTAINER_OF(parcel, const struct notice, parcel), out);
+    else
+        push_format(CONTAINER_OF(parcel, const struct push, parcel), out);
+    end_frame(s, begin);
+}
+
+void
+websocket_give(struct stream *s, struct parcel *parcel)
+{
+    switch (parcel->kind) {
+    case PARCEL_LOGIN:
+    case PARCEL_PUBLISH:
+    case PARCEL_SETTLE:
+    case PARCEL_CAPACITY:
+    case PARCEL_LOGOUT:
+    case PARCEL_ADMIN:
+    case PARCEL_REFUSED:
+        reply(s, CONTAINER_OF(parcel, const struct request, parcel));
+        break;
+    case PARCEL_DELIVERY:
+        deliver(s, CONTAINER_OF(parcel, const struct delivery, parcel));
+        break;
+    case PARCEL_NOTICE:
+    case PARCEL_PUSH:
+        tell(s, parcel);
+        break;
+    case PARCEL_PROBE:
+        websocket_put(s, WS_PING, slice_of(NULL, 0));
+        break;
+    case PARCEL_CLOSE:
+        s->ending = ENDING_SILENT;
+        break;
+    case PARCEL_ATTACH:
+    case PARCEL_INQUIRY:
+    case PARCEL_CALL:
+    case PARCEL_DRAINED:
+    case PARCEL_CLOSED:
+    case PARCEL_PROGRESS:
+        assert(false && "the broker sends none of these to a session");
+    }
+    parcel_free(parcel);
+}

@@ -1,0 +1,333 @@
+/* WebSocket: from frames to requests, and the life of a connection.
+ *
+ *   UPGRADE ──► LOGIN ──► LOGIN_WAIT ──► OPEN
+ *
+ * The first message is a login; nothing else may come before it is answered. */
+#include "protocol/websocket/websocket.h"
+
+#include "protocol/websocket/internal.h"
+
+#include "base/mem.h"
+#include "protocol/websocket/handshake.h"
+#include "rpc/error.h"
+
+#include <openssl/crypto.h>
+
+#define PING_IDLE_MS 30000 /* keeps proxies and address translators open */
+#define REPLY_SMALL  128
+#define REPLY_PAGE   4096  /* the settings, or the history of one message */
+#define REPLY_DAY    65536 /* the statistics of one day */
+
+/* --- Requests --- */
+
+/* Estimates the memory that the reply occupies on its way to the client, in bytes. */
+static uint32_t
+expected_reply(const struct stream *s, const struct request *r)
+{
+    if (r->parcel.kind != PARCEL_ADMIN)
+        return REPLY_SMALL;
+    switch (r->admin->command) {
+    case ADMIN_GETMSGS:
+    case ADMIN_GETDLQMSGS:
+        return REPLY_SMALL +
+               r->admin->count * ((uint32_t)sizeof(struct message_view) +
+                                  (r->admin->is_detailed ? LIMIT_REASON_BYTES : 0u));
+    case ADMIN_GETMSG:
+    case ADMIN_GETDLQMSG:
+        /* The message may have come by another protocol, or under an earlier limit. */
+        return LIMIT_RECEIVE_BYTES + stream_max_message_bytes(s);
+    case ADMIN_REMOTE:
+        return r->expected_bytes != 0 ? r->expected_bytes : REPLY_SMALL;
+    case ADMIN_GETCFG:
+    case ADMIN_HISTORY:
+        return REPLY_PAGE;
+    case ADMIN_GETSTATS:
+    case ADMIN_GETUSAGE:
+        return REPLY_DAY;
+    case ADMIN_AUDIT:
+    case ADMIN_NOTICES:
+        return EVENTS_PAGE_BYTES;
+    case ADMIN_GETLIVESTATS:
+    case ADMIN_ADDMSG:
+    case ADMIN_DELMSG:
+    case ADMIN_MOVETODLQ:
+    case ADMIN_DELDLQMSG:
+    case ADMIN_SETCFG:
+    case ADMIN_REDRIVE:
+    case ADMIN_PURGE:
+        break;
+    }
+    return REPLY_SMALL;
+}
+
+static void
+on_login(struct stream *s, const struct ws_event *e)
+{
+    struct websocket *ws = s->state;
+    const struct websocket_tools *tools = s->tools;
+    struct request *r = request_parse_login(tools->parser, s->number, ws->queue,
+                                            e->opcode == WS_TEXT, e->payload);
+    /* It may hold a password, and the buffer is everybody's. */
+    OPENSSL_cleanse((void *)(uintptr_t)e->payload.data, e->payload.size);
+    if (r == NULL) {
+        s->ending = ENDING_SILENT;
+        return;
+    }
+    ws->speaker = (struct speaker){
+        .conn = s->number, .role = r->login->role, .type = r->login->type};
+    ws->login = s->calls->log_in(s, r);
+    ws->phase = WEBSOCKET_LOGIN_WAIT;
+    if (ws->login == NULL)
+        s->ending = ENDING_SILENT;
+}
+
+static void
+on_request(struct stream *s, const struct ws_event *e)
+{
+    const struct websocket *ws = s->state;
+    const struct websocket_tools *tools = s->tools;
+    struct request *r =
+        request_parse(tools->parser, &ws->speaker, e->opcode == WS_TEXT, e->payload);
+    if (r == NULL) {
+        s->ending = ENDING_NO_MEMORY;
+        return;
+    }
+    /* Nothing after it can count: its reply closes the connection. */
+    if (r->ends || (r->parcel.kind == PARCEL_LOGOUT && r->code == 0))
+        s->has_said_all = true;
+    /* The broker keeps replies in order, and this one is not the broker's. */
+    s->is_busy = request_is_remote(r);
+    size_t fields_bytes = r->parcel.kind == PARCEL_ADMIN ? sizeof(*r->admin) : 0;
+    stream_ask(s, r, e->payload.size + fields_bytes, expected_reply(s, r));
+}
+
+/* --- Frames --- */
+
+static void
+on_message(struct stream *s, const struct ws_event *e)
+{
+    const struct websocket *ws = s->state;
+    if (ws->phase == WEBSOCKET_LOGIN)
+        on_login(s, e);
+    else if (ws->phase == WEBSOCKET_OPEN)
+        on_request(s, e);
+    else
+        s->ending = ENDING_SILENT; /* it did not wait for the login's reply */
+}
+
+static enum ending
+ending_of_code(uint16_t code)
+{
+    switch (code) {
+    case WS_CODE_PROTOCOL:
+        return ENDING_MALFORMED;
+    case WS_CODE_NOT_UTF8:
+        return ENDING_NOT_TEXT;
+    case WS_CODE_TOO_SLOW:
+        return ENDING_REFUSED;
+    case WS_CODE_TOO_BIG:
+        return ENDING_TOO_LONG;
+    case WS_CODE_CANNOT:
+        return ENDING_FAILED;
+    default:
+        return ENDING_ANSWERED;
+    }
+}
+
+/* Nothing after it can count. What came before it is answered first, so that a job
+ * which sends its last request and closes gets the reply. */
+static void
+on_close(struct stream *s, uint16_t code)
+{
+    struct websocket *ws = s->state;
+    if (s->unanswered_requests == 0) {
+        websocket_close(s, code, ENDING_ANSWERED);
+        return;
+    }
+    ws->closing_code = code;
+    s->has_said_all = true;
+}
+
+static void
+on_event(struct stream *s, const struct ws_event *e)
+{
+    switch (e->kind) {
+    case WS_EVENT_NONE:
+    case WS_EVENT_PONG:
+        break;
+    case WS_EVENT_MESSAGE:
+        on_message(s, e);
+        break;
+    case WS_EVENT_PING:
+        websocket_put(s, WS_PONG, e->payload);
+        break;
+    case WS_EVENT_CLOSE:
+        on_close(s, e->close_code);
+        break;
+    case WS_EVENT_ERROR:
+        websocket_close(s, e->close_code, ending_of_code(e->close_code));
+        break;
+    }
+}
+
+/* Tells of a message that is not whole. */
+static void
+note_partial(struct stream *s, bool had_message)
+{
+    const struct ws_decoder *d = &((const struct websocket *)s->state)->decoder;
+    s->partial.held_bytes = ws_decoder_memory_bytes(d);
+    s->partial.most_bytes = ws_has_begun_message(d)
+                                ? ws_message_most_bytes(d, stream_max_message_bytes(s))
+                                : 0;
+    if (!ws_is_within_message(d))
+        s->partial.since_ms = 0;
+    else if (had_message || s->partial.since_ms == 0)
+        s->partial.since_ms = s->turn->now_ms;
+}
+
+static size_t
+take_frames(struct stream *s, uint8_t *data, size_t size)
+{
+    struct websocket *ws = s->state;
+    const struct websocket_tools *tools = s->tools;
+    size_t at = 0;
+    bool had_message = false;
+    /* Also when all is taken: only then is what the last event borrowed given back. */
+    while (stream_may_ask(s)) {
+        size_t used = 0;
+        struct ws_event e = ws_decode(&ws->decoder, tools->codec, data + at, size - at,
+                                      stream_max_message_bytes(s), &used);
+        at += used;
+        had_message = had_message || e.kind == WS_EVENT_MESSAGE;
+        if (e.kind == WS_EVENT_NONE)
+            break;
+        on_event(s, &e);
+    }
+    if (ws->phase == WEBSOCKET_LOGIN_WAIT && ws_has_begun_message(&ws->decoder))
+        s->ending = ENDING_SILENT; /* neither did this one wait, see on_message() */
+    note_partial(s, had_message);
+    return at;
+}
+
+/* --- The table --- */
+
+static void
+thread_free(void *tools)
+{
+    struct websocket_tools *t = tools;
+    if (t == NULL)
+        return;
+    blob_put(t->packed.body);
+    blob_put(t->packed.frame);
+    request_parser_free(t->parser);
+    ws_codec_free(t->codec);
+    mem_free(t);
+}
+
+static void *
+thread_new(const void *options)
+{
+    struct websocket_tools *t = mem_try_calloc(1, sizeof(*t));
+    if (t == NULL)
+        return NULL;
+    t->options = *(const struct websocket_options *)options;
+    t->parser = request_parser_new();
+    t->codec = ws_codec_new();
+    if (t->parser != NULL && t->codec != NULL)
+        return t;
+    thread_free(t);
+    return NULL;
+}
+
+static void *
+open_state(struct stream *s)
+{
+    (void)s;
+    return mem_try_calloc(1, sizeof(struct websocket));
+}
+
+static void
+close_state(struct stream *s)
+{
+    struct websocket *ws = s->state;
+    ws_decoder_fini(&ws->decoder);
+    mem_free(ws);
+}
+
+static size_t
+take(struct stream *s, uint8_t *data, size_t size)
+{
+    const struct websocket *ws = s->state;
+    const struct websocket_tools *tools = s->tools;
+    size_t used = 0;
+    if (ws->phase == WEBSOCKET_UPGRADE) {
+        used = websocket_upgrade(s, data, size);
+        if (ws->phase == WEBSOCKET_UPGRADE || used == size)
+            return used;
+    }
+    used += take_frames(s, data + used, size - used);
+    if (!s->is_known && ws->decoder.may_compress)
+        ws_codec_forget(tools->codec); /* it may have unpacked a password */
+    return used;
+}
+
+static void
+turn(struct stream *s)
+{
+    uint64_t now_ms = s->turn->now_ms;
+    uint64_t silent_ms = now_ms - s->active_ms;
+    if (silent_ms >= PING_IDLE_MS && output_unsent_bytes(&s->out) == 0) {
+        websocket_put(s, WS_PING, slice_of(NULL, 0));
+        silent_ms = 0;
+    }
+    s->due_ms =
+        now_ms + (silent_ms < PING_IDLE_MS ? PING_IDLE_MS - silent_ms : PING_IDLE_MS);
+}
+
+/* A login of which not all has come. */
+static void
+refuse_login(struct stream *s)
+{
+    struct request *r = request_new(PARCEL_REFUSED, s->number, slice_of(NULL, 0));
+    if (r == NULL)
+        return;
+    r->reply.code = FAILURE_NO_MEMORY;
+    websocket_give(s, &r->parcel);
+}
+
+static void
+end(struct stream *s, enum farewell why)
+{
+    const struct websocket *ws = s->state;
+    switch (why) {
+    case FAREWELL_STOPPING:
+        break;
+    case FAREWELL_TOO_SLOW:
+        websocket_close(s, WS_CODE_TOO_SLOW, ENDING_REFUSED);
+        break;
+    case FAREWELL_NO_ROOM:
+        if (ws->phase == WEBSOCKET_LOGIN)
+            refuse_login(s);
+        break;
+    case FAREWELL_NO_TLS:
+        http_refusal(output_begin(&s->out));
+        break;
+    }
+}
+
+const struct protocol *
+websocket_protocol(void)
+{
+    static const struct protocol protocol = {
+        .name = "websocket",
+        .thread_new = thread_new,
+        .thread_free = thread_free,
+        .open = open_state,
+        .close = close_state,
+        .take = take,
+        .give = websocket_give,
+        .turn = turn,
+        .end = end,
+    };
+    return &protocol;
+}

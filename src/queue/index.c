@@ -1,0 +1,477 @@
+/* Places of messages and sessions. Invariants I1 to I4 of queue/state.h are made here.
+ *
+ *             publish             assign
+ *    NONE ---------------> WAITING <----> HELD
+ *     ^                     |  ^   release  |
+ *     |  remove (any)  move |  | redrive    | nack, move
+ *     +---------------      v  |            v
+ *                          DEAD <-----------+
+ *
+ * LEASED has the same arrows as HELD.
+ * Any move is legal for place_message(), because a rollback walks the arrows backwards;
+ * the verbs (message.c) assert which ones are. */
+#include "queue/index.h"
+
+#include "base/mem.h"
+#include "queue/dedup.h"
+#include "queue/keys.h"
+#include "queue/leased.h"
+#include "queue/stats_history.h"
+#include "queue/subscription.h"
+#include "queue/topic.h"
+#include "queue/waiting.h"
+
+#include <assert.h>
+#include <string.h>
+
+struct message_spot
+message_spot(const struct message *m)
+{
+    return (struct message_spot){
+        .queue = m->queue,
+        .order = m->order,
+        .ready_ms = m->ready_ms,
+        .since = m->held_order, /* and dead_ms and until_ms: the same word */
+        .holder = m->holder,
+        .given = m->given,
+        .deliveries = m->deliveries,
+        .place = m->place,
+        .dead_reason = m->dead_reason,
+    };
+}
+
+struct message_spot
+message_waits_at(const struct message *m, uint64_t order, uint64_t ready_ms)
+{
+    struct message_spot spot = message_spot(m);
+    spot.place = PLACE_WAITING;
+    spot.order = order;
+    spot.ready_ms = ready_ms;
+    spot.holder = NULL;
+    spot.since = 0;
+    spot.dead_reason = 0;
+    return spot;
+}
+
+static void
+count_message(struct queue *q, const struct message *m)
+{
+    q->counts.messages++;
+    q->counts.durable += m->fields.durability > 0;
+    q->counts.with_ttl += m->fields.ttl_ms > 0;
+    q->counts.memory_bytes += message_cost_bytes(m);
+    q->counts.shared_bytes += message_shared_bytes(m);
+    *q->all_bytes += message_cost_bytes(m) - message_shared_bytes(m);
+}
+
+static void
+uncount_message(struct queue *q, const struct message *m)
+{
+    q->counts.messages--;
+    q->counts.durable -= m->fields.durability > 0;
+    q->counts.with_ttl -= m->fields.ttl_ms > 0;
+    q->counts.memory_bytes -= message_cost_bytes(m);
+    q->counts.shared_bytes -= message_shared_bytes(m);
+    *q->all_bytes -= message_cost_bytes(m) - message_shared_bytes(m);
+}
+
+static void
+unlink_from_place(struct queue *q, struct message *m)
+{
+    switch (m->place) {
+    case PLACE_NONE:
+        break;
+    case PLACE_WAITING:
+        waiting_take(q, m);
+        break;
+    case PLACE_HELD:
+        list_remove(&m->in_held);
+        m->holder->held_count--;
+        q->counts.held--;
+        break;
+    case PLACE_DEAD:
+        q->counts.dead--;
+        q->counts.dead_for[m->dead_reason % DEAD_REASONS]--;
+        break;
+    case PLACE_LEASED:
+        leased_take(q, m);
+        q->counts.held--;
+        q->counts.leased--;
+        break;
+    }
+}
+
+/* The search ends at once except when an acknowledged message comes back in a
+ * rollback. */
+struct list_node *
+held_last_until(const struct session *x, uint64_t held_order)
+{
+    const struct list_node *head = &x->held.head;
+    struct list_node *node = head->prev;
+    while (node != head &&
+           CONTAINER_OF(node, struct message, in_held)->held_order > held_order)
+        node = node->prev;
+    return node;
+}
+
+/* At the back, or in front of those that were given later. */
+static void
+link_held(struct queue *q, struct message *m)
+{
+    list_insert_before(held_last_until(m->holder, m->held_order)->next, &m->in_held);
+    m->holder->held_count++;
+    q->counts.held++;
+}
+
+static void
+link_to_place(struct queue *q, struct message *m)
+{
+    switch (m->place) {
+    case PLACE_NONE:
+        break;
+    case PLACE_WAITING:
+        waiting_add(q, m);
+        break;
+    case PLACE_HELD:
+        link_held(q, m);
+        break;
+    case PLACE_DEAD:
+        q->counts.dead++;
+        q->counts.dead_for[m->dead_reason % DEAD_REASONS]++;
+        break;
+    case PLACE_LEASED:
+        leased_add(q, m);
+        q->counts.held++;
+        q->counts.leased++;
+        break;
+    }
+}
+
+/* The tree by id that a place belongs to. */
+static struct tree *
+ids_of(struct queue *q, enum place place)
+{
+    if (place == PLACE_NONE)
+        return NULL;
+    return place == PLACE_DEAD ? &q->dead : &q->messages;
+}
+
+static void
+leave_queue(struct queue *q, struct message *m)
+{
+    map_remove(&q->by_id, &m->in_by_id);
+    uncount_message(q, m);
+}
+
+static void
+enter_queue(struct queue *q, struct message *m)
+{
+    map_insert(&q->by_id, &m->in_by_id, map_hash(m->id.b, UUID_SIZE));
+    count_message(q, m);
+}
+
+static void
+move_ids(struct message *m, struct queue *q, enum place to)
+{
+    struct tree *old_ids = ids_of(m->queue, m->place);
+    struct tree *new_ids = ids_of(q, to);
+    bool is_same_queue = q == m->queue;
+    if (old_ids == new_ids)
+        return;
+    if (old_ids != NULL)
+        tree_remove(old_ids, &m->in_ids);
+    if (old_ids != NULL && (new_ids == NULL || !is_same_queue))
+        leave_queue(m->queue, m);
+    if (new_ids != NULL && (old_ids == NULL || !is_same_queue))
+        enter_queue(q, m);
+    if (new_ids != NULL)
+        tree_insert(new_ids, &m->in_ids);
+}
+
+void
+place_message(struct message *m, const struct message_spot *to)
+{
+    struct queue *q = to->queue;
+    assert((to->place == PLACE_HELD) == (to->holder != NULL));
+    if (keys_are_used(m->queue))
+        keys_leave(m->queue, m, q == m->queue ? to->place : PLACE_NONE);
+    unlink_from_place(m->queue, m);
+    move_ids(m, q, to->place);
+    m->queue = q;
+    m->order = to->order;
+    m->ready_ms = to->ready_ms;
+    m->deliveries = to->deliveries;
+    m->given = to->given;
+    m->holder = to->holder;
+    m->held_order = to->since;
+    m->dead_reason = to->dead_reason;
+    m->place = to->place;
+    m->sent_mark = 0;
+    m->was_sent = m->is_unseen = false;
+    link_to_place(q, m);
+    if (keys_are_used(q))
+        keys_enter(q, m);
+    if (q->next_order <= m->order)
+        q->next_order = m->order + 1;
+}
+
+struct session_fields
+session_fields(const struct session *x)
+{
+    return (struct session_fields){
+        .id = x->id,
+        .prev_id = x->prev_id,
+        .saved_ms = x->saved_ms,
+        .capacity = x->capacity,
+        .has_prev = x->has_prev,
+        .is_saved = x->is_saved,
+        .has_received = x->has_received,
+    };
+}
+
+void
+session_link_prev(struct session *x)
+{
+    assert(x->has_prev);
+    map_insert(&x->queue->by_prev, &x->in_by_prev, map_hash(x->prev_id.b, UUID_SIZE));
+    x->is_prev_forgotten = false;
+}
+
+void
+session_unlink_prev(struct session *x)
+{
+    assert(x->has_prev && !x->is_prev_forgotten);
+    map_remove(&x->queue->by_prev, &x->in_by_prev);
+    x->is_prev_forgotten = true;
+}
+
+static void
+link_ids(struct session *x)
+{
+    map_insert(&x->queue->by_session, &x->in_by_session, map_hash(x->id.b, UUID_SIZE));
+    x->is_prev_forgotten = false;
+    if (x->has_prev)
+        session_link_prev(x);
+}
+
+static void
+unlink_ids(struct session *x)
+{
+    map_remove(&x->queue->by_session, &x->in_by_session);
+    if (x->has_prev && !x->is_prev_forgotten)
+        map_remove(&x->queue->by_prev, &x->in_by_prev);
+}
+
+static bool
+has_same_ids(const struct session *x, const struct session_fields *fields)
+{
+    return uuid_compare(&x->id, &fields->id) == 0 && x->has_prev == fields->has_prev &&
+           uuid_compare(&x->prev_id, &fields->prev_id) == 0;
+}
+
+void
+session_set_fields(struct session *x, const struct session_fields *fields)
+{
+    bool is_same = has_same_ids(x, fields);
+    if (!is_same)
+        unlink_ids(x);
+    x->queue->counts.saved_sessions -= x->is_saved;
+    x->id = fields->id;
+    x->prev_id = fields->prev_id;
+    x->saved_ms = fields->saved_ms;
+    x->capacity = fields->capacity;
+    x->has_prev = fields->has_prev;
+    x->is_saved = fields->is_saved;
+    x->has_received = fields->has_received;
+    x->queue->counts.saved_sessions += x->is_saved;
+    if (!is_same)
+        link_ids(x);
+}
+
+void
+place_session(struct session *x)
+{
+    tree_insert(&x->queue->line, &x->in_line);
+    x->queue->counts.saved_sessions += x->is_saved;
+    link_ids(x);
+}
+
+void
+unplace_session(struct session *x)
+{
+    assert(x->held_count == 0 && list_is_empty(&x->held));
+    tree_remove(&x->queue->line, &x->in_line);
+    x->queue->counts.saved_sessions -= x->is_saved;
+    unlink_ids(x);
+}
+
+/* Places of queues: making one, linking it into the state, and taking it apart.
+ *
+ * A queue lives as long as it has a pin: one of the state while it is there, one of the
+ * journal while its deletion is not committed, one of an image that still has to read
+ * its messages. So deleting a large queue neither stalls an image nor breaks it. */
+
+/* Columns of a usage row in the history: has_ipv4 is the last one. */
+#define USAGE_HISTORY_COLUMNS (USAGE_COLUMNS + 1)
+
+static int
+compare_u64(uint64_t a, uint64_t b)
+{
+    return (a > b) - (a < b);
+}
+
+static int
+compare_ids(const struct tree_node *a, const struct tree_node *b)
+{
+    return uuid_compare(&CONTAINER_OF(a, struct message, in_ids)->id,
+                        &CONTAINER_OF(b, struct message, in_ids)->id);
+}
+
+static int
+compare_line(const struct tree_node *a, const struct tree_node *b)
+{
+    return compare_u64(CONTAINER_OF(a, struct session, in_line)->number,
+                       CONTAINER_OF(b, struct session, in_line)->number);
+}
+
+int
+queue_compare_names(const struct tree_node *a, const struct tree_node *b)
+{
+    return strcmp(CONTAINER_OF(a, struct queue, in_names)->name,
+                  CONTAINER_OF(b, struct queue, in_names)->name);
+}
+
+struct queue *
+queue_new(uint32_t number)
+{
+    assert(number > 0);
+    struct queue *q = mem_calloc(1, sizeof *q);
+    q->number = number;
+    map_init(&q->by_id);
+    map_init(&q->by_session);
+    map_init(&q->by_prev);
+    tree_init(&q->messages, compare_ids);
+    tree_init(&q->dead, compare_ids);
+    waiting_init(&q->waiting);
+    leased_init(&q->leased);
+    dedups_init(q);
+    tree_init(&q->line, compare_line);
+    q->next_order = 1;
+    q->next_session = 1;
+    q->stats = history_new(STATS_COLUMNS);
+    q->usage = history_new(USAGE_HISTORY_COLUMNS);
+    return q;
+}
+
+void
+place_subscription(struct subscription *sub)
+{
+    list_push_back(&sub->topic->topic->subscriptions, &sub->in_topic);
+    sub->topic->topic->subscription_count++;
+}
+
+void
+place_queue(struct state *s, struct queue *q)
+{
+    struct list_node *after = s->queues.head.prev;
+    while (after != &s->queues.head &&
+           CONTAINER_OF(after, struct queue, in_state)->number > q->number)
+        after = after->prev;
+    list_insert_before(after->next, &q->in_state);
+    map_insert(&s->by_name, &q->in_by_name, map_hash(q->name, strlen(q->name)));
+    map_insert(&s->by_number, &q->in_by_number, map_hash_u64(q->number));
+    tree_insert(&s->names, &q->in_names);
+    q->is_deleted = false;
+    q->all_bytes = &s->messages_bytes;
+    if (q->subscription != NULL)
+        place_subscription(q->subscription);
+    s->messages_bytes += q->counts.memory_bytes - q->counts.shared_bytes;
+    s->dedups += q->dedups.count;
+    q->pins++;
+    s->queue_count++;
+    q->changed = ++s->directory_version;
+}
+
+void
+unplace_queue(struct state *s, struct queue *q)
+{
+    assert(!q->is_deleted && q->pins > 0);
+    assert((q->topic == NULL || q->topic->subscription_count == 0) &&
+           "the entry does not fit: the topic has subscriptions");
+    list_remove(&q->in_state);
+    map_remove(&s->by_name, &q->in_by_name);
+    map_remove(&s->by_number, &q->in_by_number);
+    tree_remove(&s->names, &q->in_names);
+    q->is_deleted = true;
+    s->queue_count--;
+    if (q->subscription != NULL) {
+        list_remove(&q->subscription->in_topic);
+        q->subscription->topic->topic->subscription_count--;
+    }
+    s->messages_bytes -= q->counts.memory_bytes - q->counts.shared_bytes;
+    s->dedups -= q->dedups.count;
+    s->directory_version++;
+}
+
+void
+place_setting(struct queue *q, enum setting_id id, uint64_t value)
+{
+    assert((id != SETTING_KEY_MODE || q->settings[id] == value ||
+            q->counts.messages == 0) &&
+           "the mode of keys changes only while the queue is empty");
+    q->settings[id] = value;
+    if (id == SETTING_KEY_LIMIT)
+        keys_limit_changed(q);
+}
+
+/* First chains all of them (a tree that is being freed cannot be walked), then frees.
+ */
+static void
+free_messages(struct state *s, struct tree *ids)
+{
+    struct map_node *chain = NULL;
+    for (struct tree_node *n = tree_first(ids); n != NULL; n = tree_next(n)) {
+        struct message *m = CONTAINER_OF(n, struct message, in_ids);
+        m->in_by_id.next = chain;
+        chain = &m->in_by_id;
+    }
+    while (chain != NULL) {
+        struct message *m = CONTAINER_OF(chain, struct message, in_by_id);
+        chain = chain->next;
+        m->place = PLACE_NONE;
+        message_free(s, m);
+    }
+}
+
+static void
+free_sessions(struct queue *q)
+{
+    struct tree_node *n;
+    while ((n = tree_first(&q->line)) != NULL) {
+        tree_remove(&q->line, n);
+        mem_free(CONTAINER_OF(n, struct session, in_line));
+    }
+}
+
+void
+queue_unpin(struct state *s, struct queue *q)
+{
+    assert(q->pins > 0);
+    if (--q->pins > 0)
+        return;
+    keys_free(q->keys);
+    free_messages(s, &q->messages);
+    free_messages(s, &q->dead);
+    free_sessions(q);
+    dedups_fini(q);
+    mem_free(q->runs);
+    mem_free(q->topic == NULL ? NULL : q->topic->segments);
+    mem_free(q->topic);
+    mem_free(q->subscription);
+    map_fini(&q->by_id);
+    map_fini(&q->by_session);
+    map_fini(&q->by_prev);
+    history_free(q->stats);
+    history_free(q->usage);
+    mem_free(q);
+}

@@ -1,0 +1,272 @@
+/* The cluster clock. clock.h describes the algorithm and the frame. */
+#include "replica/clock.h"
+
+#include "queue/record.h" /* RECORD_TIME_LIMIT */
+
+#include <stdlib.h>
+
+#define TIME_VERSION 1u
+
+static uint64_t
+elapsed_ms(uint64_t at_ms, uint64_t now_ms)
+{
+    return now_ms > at_ms ? now_ms - at_ms : 0;
+}
+
+static uint64_t
+later(uint64_t a_ms, uint64_t b_ms)
+{
+    return a_ms > b_ms ? a_ms : b_ms;
+}
+
+/* Returns what the sampled clock shows now, or 0 if there is no reading. */
+static uint64_t
+extrapolate(struct clock_sample sample, uint64_t now_ms)
+{
+    return sample.ms == 0 ? 0 : sample.ms + elapsed_ms(sample.at_ms, now_ms);
+}
+
+/* The same for a clock at half speed. Halving each monotonic time, and not their
+ * difference, loses nothing to rounding when the calls are 1 ms apart. */
+static uint64_t
+extrapolate_slowly(struct clock_sample sample, uint64_t now_ms)
+{
+    return sample.ms + elapsed_ms(sample.at_ms / 2, now_ms / 2);
+}
+
+/* --- Peers and voters --- */
+
+void
+timekeeper_set_voters(struct timekeeper *t, const struct rlog_members *members)
+{
+    t->voter_count = 0;
+    for (uint32_t i = 0; i < members->count; i++)
+        if (members->members[i].is_voter)
+            t->voters[t->voter_count++] = members->members[i].id;
+}
+
+/* Returns the index of the peer, or t->count if it is not connected. */
+static uint32_t
+find(const struct timekeeper *t, uint64_t peer)
+{
+    uint32_t i = 0;
+    while (i < t->count && t->peers[i].id != peer)
+        i++;
+    return i;
+}
+
+void
+timekeeper_up(struct timekeeper *t, uint64_t peer)
+{
+    uint32_t i = find(t, peer);
+    if (i == RLOG_MEMBERS_MAX)
+        return;
+    if (i == t->count)
+        t->count++;
+    t->peers[i].id = peer;
+    t->peers[i].wall.ms = 0;
+}
+
+void
+timekeeper_down(struct timekeeper *t, uint64_t peer)
+{
+    uint32_t i = find(t, peer);
+    if (i < t->count)
+        t->peers[i] = t->peers[--t->count];
+}
+
+/* Returns the wall clock of a node, or 0 if there is no recent sample. */
+static uint64_t
+wall_ms_of(const struct timekeeper *t, uint64_t id, uint64_t now_ms)
+{
+    if (id == t->id)
+        return extrapolate(t->wall, now_ms);
+    uint32_t i = find(t, id);
+    if (i == t->count ||
+        elapsed_ms(t->peers[i].wall.at_ms, now_ms) > TIMEKEEPER_SAMPLE_MS)
+        return 0;
+    return extrapolate(t->peers[i].wall, now_ms);
+}
+
+/* Returns the majority interval. If fewer than a majority of the clocks are known, the
+ * interval is 0 to UINT64_MAX, which contains every time. */
+static struct clock_interval
+majority_interval(const struct timekeeper *t, uint64_t now_ms)
+{
+    uint64_t sorted[RLOG_MEMBERS_MAX];
+    uint32_t count = 0;
+    uint32_t quorum = t->voter_count / 2 + 1;
+    for (uint32_t i = 0; i < t->voter_count; i++) {
+        uint64_t ms = wall_ms_of(t, t->voters[i], now_ms);
+        if (ms == 0)
+            continue;
+        uint32_t at = count++;
+        for (; at > 0 && sorted[at - 1] > ms; at--)
+            sorted[at] = sorted[at - 1];
+        sorted[at] = ms;
+    }
+    if (count < quorum)
+        return (struct clock_interval){0, UINT64_MAX};
+    return (struct clock_interval){sorted[count - quorum], sorted[quorum - 1]};
+}
+
+/* --- Frames --- */
+
+void
+timekeeper_put(const struct timekeeper *t,
+               uint64_t now_ms,
+               uint8_t out[TIMEKEEPER_FRAME_BYTES])
+{
+    put_u64(out, TIME_VERSION);
+    out[1] = t->is_leader;
+    put_u64(out + 8, extrapolate(t->wall, now_ms));
+    put_u64(out + 16, timekeeper_time_ms(t, now_ms));
+    put_u64(out + 24, t->term);
+}
+
+static void
+adopt_time(struct timekeeper *t,
+           uint64_t term,
+           uint64_t time_ms,
+           bool is_from_leader,
+           uint64_t now_ms)
+{
+    if (t->time.ms == 0 || term > t->term) {
+        timekeeper_follow(t);
+        t->term = term;
+        t->time = (struct clock_sample){time_ms, now_ms};
+    } else if (term == t->term && is_from_leader && !t->is_leader) {
+        /* The leader's time advances at half speed or faster, so a frame that shows
+         * less than that was delayed. */
+        uint64_t min_ms = extrapolate_slowly(t->time, now_ms);
+        t->time = (struct clock_sample){later(time_ms, min_ms), now_ms};
+    }
+}
+
+enum status
+timekeeper_hear(struct timekeeper *t, uint64_t peer, struct slice body, uint64_t now_ms)
+{
+    struct reader r = reader_of(body);
+    uint8_t version = read_u8(&r);
+    uint8_t leads = read_u8(&r);
+    uint16_t zero = read_u16(&r);
+    uint32_t zeros = read_u32(&r);
+    uint64_t wall_ms = read_u64(&r);
+    uint64_t time_ms = read_u64(&r);
+    uint64_t term = read_u64(&r);
+    if (!reader_done(&r) || version != TIME_VERSION || leads > 1 ||
+        (zero | zeros) != 0 || wall_ms >= RECORD_TIME_LIMIT ||
+        time_ms >= RECORD_TIME_LIMIT)
+        return ST_INVALID;
+    uint32_t i = find(t, peer);
+    if (i < t->count)
+        t->peers[i].wall = (struct clock_sample){wall_ms, now_ms};
+    if (time_ms != 0)
+        adopt_time(t, term, time_ms, leads != 0, now_ms);
+    return ST_OK;
+}
+
+/* --- Cluster time --- */
+
+uint64_t
+timekeeper_time_ms(const struct timekeeper *t, uint64_t now_ms)
+{
+    return t->is_slowed ? extrapolate_slowly(t->time, now_ms)
+                        : extrapolate(t->time, now_ms);
+}
+
+int64_t
+timekeeper_cluster_skew_ms(const struct timekeeper *t, uint64_t now_ms)
+{
+    uint64_t time_ms = timekeeper_time_ms(t, now_ms);
+    struct clock_interval majority = majority_interval(t, now_ms);
+    if (time_ms != 0 && time_ms < majority.min_ms)
+        return -(int64_t)(majority.min_ms - time_ms);
+    return time_ms > majority.max_ms ? (int64_t)(time_ms - majority.max_ms) : 0;
+}
+
+int64_t
+timekeeper_node_skew_ms(const struct timekeeper *t, uint64_t now_ms)
+{
+    uint64_t time_ms = timekeeper_time_ms(t, now_ms);
+    return time_ms == 0 ? 0 : (int64_t)(extrapolate(t->wall, now_ms) - time_ms);
+}
+
+bool
+timekeeper_can_lead(const struct timekeeper *t, uint64_t now_ms)
+{
+    return t->time.ms != 0 || majority_interval(t, now_ms).min_ms != 0;
+}
+
+uint64_t
+timekeeper_lead(struct timekeeper *t, uint64_t term, uint64_t floor_ms, uint64_t now_ms)
+{
+    uint64_t time_ms = later(timekeeper_time_ms(t, now_ms), floor_ms);
+    time_ms = later(time_ms, majority_interval(t, now_ms).min_ms);
+    t->time = (struct clock_sample){time_ms, now_ms};
+    t->term = term;
+    t->is_leader = true;
+    return time_ms;
+}
+
+void
+timekeeper_follow(struct timekeeper *t)
+{
+    t->is_leader = t->is_slowed = false;
+    t->side = 0;
+}
+
+/* Advances the leader's cluster time and moves it towards the majority interval. */
+static struct clock_event
+correct_time(struct timekeeper *t, uint64_t now_ms)
+{
+    t->time = (struct clock_sample){timekeeper_time_ms(t, now_ms), now_ms};
+    int64_t skew_ms = timekeeper_cluster_skew_ms(t, now_ms);
+    int side = skew_ms < -TIMEKEEPER_SKEW_MS ? -1 : skew_ms > TIMEKEEPER_AHEAD_MS;
+    if (side != t->side) {
+        t->side = side;
+        t->side_since_ms = now_ms;
+    }
+    bool is_confirmed =
+        side != 0 && elapsed_ms(t->side_since_ms, now_ms) >= TIMEKEEPER_CONFIRM_MS;
+    if (t->is_slowed && skew_ms <= 0) {
+        t->is_slowed = false;
+        return (struct clock_event){"clock.resumed", skew_ms};
+    }
+    if (skew_ms > 0 && is_confirmed && !t->is_slowed) {
+        t->is_slowed = true;
+        return (struct clock_event){"clock.slowed", skew_ms};
+    }
+    if (skew_ms < 0 && (side == 0 || is_confirmed)) {
+        t->time.ms += (uint64_t)-skew_ms;
+        t->side = 0;
+        return (struct clock_event){is_confirmed ? "clock.stepped" : NULL, skew_ms};
+    }
+    return (struct clock_event){NULL, 0};
+}
+
+/* Reports that this node's clock has become skewed or correct. The new condition must
+ * last first, because a follower's cluster time is briefly late after a pause. */
+static struct clock_event
+check_own_clock(struct timekeeper *t, uint64_t now_ms)
+{
+    int64_t skew_ms = timekeeper_node_skew_ms(t, now_ms);
+    bool is_skewed = llabs(skew_ms) > TIMEKEEPER_SKEW_MS;
+    if (is_skewed == t->is_skewed || t->skew_checked_ms == 0)
+        t->skew_checked_ms = now_ms;
+    if (elapsed_ms(t->skew_checked_ms, now_ms) < TIMEKEEPER_SAMPLE_MS)
+        return (struct clock_event){NULL, 0};
+    t->is_skewed = is_skewed;
+    t->skew_checked_ms = now_ms;
+    return (struct clock_event){is_skewed ? "clock.skewed" : "clock.in_sync", skew_ms};
+}
+
+struct clock_event
+timekeeper_tick(struct timekeeper *t, uint64_t now_ms, uint64_t wall_ms)
+{
+    struct clock_event event = {NULL, 0};
+    t->wall = (struct clock_sample){wall_ms, now_ms};
+    if (t->is_leader)
+        event = correct_time(t, now_ms);
+    return event.name != NULL ? event : check_own_clock(t, now_ms);
+}

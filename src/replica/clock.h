@@ -1,0 +1,137 @@
+/* The cluster clock: computes cluster time from the voters' wall clocks (decision 88).
+ *
+ * Every node sends its wall clock to every peer. From the voters' clocks the leader
+ * derives the majority interval: a majority says that the time is at least min_ms, and a
+ * majority says that it is at most max_ms. If an odd number of voters all report, both
+ * are the median. If two of three report, they are those two clocks. A minority of wrong
+ * clocks can widen the interval but cannot move it away from the correct clocks.
+ *
+ * Cluster time advances with the monotonic clock, and the leader corrects it only when
+ * it is outside the interval:
+ *
+ *   behind by at most TIMEKEEPER_SKEW_MS    steps forward at once
+ *   behind by more                          steps forward after TIMEKEEPER_CONFIRM_MS
+ *   ahead by more than TIMEKEEPER_AHEAD_MS  runs at half speed after
+ *                                           TIMEKEEPER_CONFIRM_MS, until it is inside
+ *
+ * Followers copy the leader's cluster time, so that the next leader can continue from it
+ * when the wall clocks disagree or are behind it. The time of the newest term wins, also
+ * if a follower reports it.
+ *
+ * Invariants:
+ *  T1 A leader's cluster time never decreases, and starts at or after the last timestamp
+ *     in the log.
+ *  T2 Cluster time never steps beyond min_ms. A delayed frame makes a clock appear
+ *     earlier, so network delay cannot cause a step.
+ *
+ * A node sends a frame of kind TIMEKEEPER_FRAME to each peer once a second, when the peer
+ * connects, and before it replies to a vote request:
+ *
+ *   offset size
+ *   0      1    version, 1
+ *   1      1    1 if the sender is the leader, otherwise 0
+ *   2      6    zero
+ *   8      8    the sender's wall clock, UNIX time in ms, below 2^48
+ *   16     8    cluster time in ms, below 2^48; 0 if the sender does not know it
+ *   24     8    the term of the leader from which that cluster time comes
+ *
+ * now_ms is always monotonic time. The module reads no clock itself. Core thread only. */
+#ifndef HF_REPLICA_CLOCK_H
+#define HF_REPLICA_CLOCK_H
+
+#include "base/bytes.h"
+#include "base/status.h"
+#include "raft/rlog.h"
+
+#define TIMEKEEPER_FRAME       66 /* one of the cluster's user kinds; 64, 65: control */
+#define TIMEKEEPER_FRAME_BYTES 32
+#define TIMEKEEPER_EVERY_MS    1000 /* the period of the frames */
+#define TIMEKEEPER_SAMPLE_MS   3000 /* a peer's clock is ignored after this long */
+#define TIMEKEEPER_CONFIRM_MS  5000 /* longer than any sample lives */
+#define TIMEKEEPER_SKEW_MS     2000 /* a larger difference is logged as skew */
+#define TIMEKEEPER_AHEAD_MS    250  /* a smaller lead may be network delay */
+
+/* A reading of a clock, which is extrapolated with the monotonic clock. */
+struct clock_sample {
+    uint64_t ms;    /* 0 if there is no reading */
+    uint64_t at_ms; /* the monotonic time of the reading */
+};
+
+/* The majority interval, in UNIX time. */
+struct clock_interval {
+    uint64_t min_ms;
+    uint64_t max_ms;
+};
+
+/* Zero it, then set id. */
+struct timekeeper {
+    uint64_t id; /* of this node */
+    uint64_t voters[RLOG_MEMBERS_MAX];
+    uint32_t voter_count;
+    struct {
+        uint64_t id;
+        struct clock_sample wall;
+    } peers[RLOG_MEMBERS_MAX]; /* the connected peers */
+    uint32_t count;
+    struct clock_sample wall; /* this node's wall clock */
+    struct clock_sample time; /* cluster time */
+    uint64_t term;            /* of the leader from which cluster time comes */
+    bool is_leader;
+    bool is_slowed;           /* cluster time runs at half speed */
+    int side;                 /* -1 far behind the interval, 1 ahead of it, else 0 */
+    uint64_t side_since_ms;   /* the monotonic time at which side last changed */
+    bool is_skewed;           /* this node's clock was last reported as skewed */
+    uint64_t skew_checked_ms; /* the last monotonic time at which that was accurate */
+    uint64_t sent_ms;         /* the monotonic time of the last periodic frames */
+};
+
+/* A change that the operator should see in the log. */
+struct clock_event {
+    const char *name; /* a static string; NULL if nothing changed */
+    int64_t skew_ms;  /* the skew that caused it */
+};
+
+/* Sets the voters, whose clocks alone count. Copies their ids. */
+void timekeeper_set_voters(struct timekeeper *t, const struct rlog_members *members);
+/* Adds a connected peer. Ignores it if RLOG_MEMBERS_MAX peers are connected. */
+void timekeeper_up(struct timekeeper *t, uint64_t peer);
+/* Removes a peer and forgets its clock. */
+void timekeeper_down(struct timekeeper *t, uint64_t peer);
+
+/* Encodes the body of a frame. */
+void timekeeper_put(const struct timekeeper *t,
+                    uint64_t now_ms,
+                    uint8_t out[TIMEKEEPER_FRAME_BYTES]);
+/* Processes the body of a peer's frame. Returns ST_INVALID if it is malformed, and then
+ * changes nothing. */
+enum status timekeeper_hear(struct timekeeper *t,
+                            uint64_t peer,
+                            struct slice body,
+                            uint64_t now_ms) MUST_USE;
+
+/* Records this node's wall clock (UNIX time). On the leader, also advances and corrects
+ * cluster time. Returns at most one event per call. */
+struct clock_event
+timekeeper_tick(struct timekeeper *t, uint64_t now_ms, uint64_t wall_ms);
+
+/* Returns true if this node knows cluster time or the clocks of a majority. A new leader
+ * waits for that, because its own clock may be wrong. */
+bool timekeeper_can_lead(const struct timekeeper *t, uint64_t now_ms);
+/* Makes this node the source of cluster time for term, and returns cluster time: the
+ * latest of the time that it knows, the start of the majority interval and floor_ms. */
+uint64_t timekeeper_lead(struct timekeeper *t,
+                         uint64_t term,
+                         uint64_t floor_ms,
+                         uint64_t now_ms);
+/* Stops correcting cluster time, which continues at normal speed. */
+void timekeeper_follow(struct timekeeper *t);
+
+/* Returns cluster time, or 0 if this node does not know it. */
+uint64_t timekeeper_time_ms(const struct timekeeper *t, uint64_t now_ms);
+/* Returns how far cluster time is ahead of (positive) or behind (negative) the majority
+ * interval. Returns 0 if it is inside, or if either is unknown. */
+int64_t timekeeper_cluster_skew_ms(const struct timekeeper *t, uint64_t now_ms);
+/* Returns this node's wall clock minus cluster time, or 0 if that is unknown. */
+int64_t timekeeper_node_skew_ms(const struct timekeeper *t, uint64_t now_ms);
+
+#endif

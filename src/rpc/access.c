@@ -1,0 +1,310 @@
+/* Access keys: sets of them, and what a key may do with a queue.
+ *
+ * Not who signed what: the protocols know that. A set is filled by the core before
+ * anybody else sees it, and only read from then on. */
+#include "rpc/access.h"
+
+#include "base/mem.h"
+#include "queue/record_fields.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static const struct {
+    const char *name;
+    uint8_t right;
+} rights[] = {
+    {"publish", ACCESS_PUBLISH}, {"consume", ACCESS_CONSUME},
+    {"inspect", ACCESS_INSPECT}, {"manage", ACCESS_MANAGE},
+    {"admin", ACCESS_ADMIN},
+};
+#define RIGHT_COUNT (sizeof(rights) / sizeof(rights[0]))
+
+struct access_keys *
+access_keys_new(uint32_t count)
+{
+    struct access_keys *set =
+        mem_calloc(1, sizeof *set + (size_t)count * sizeof set->keys[0]);
+    atomic_init(&set->refs, 1);
+    set->count = count;
+    return set;
+}
+
+static struct slice
+id_of(const struct access_key *key)
+{
+    return slice_of(key->id, key->id_size);
+}
+
+static int
+compare_keys(const void *a, const void *b)
+{
+    return slice_compare(id_of(a), id_of(b));
+}
+
+void
+access_keys_sort(struct access_keys *set)
+{
+    qsort(set->keys, set->count, sizeof set->keys[0], compare_keys);
+}
+
+struct access_keys *
+access_keys_get(struct access_keys *set)
+{
+    atomic_fetch_add_explicit(&set->refs, 1, memory_order_relaxed);
+    return set;
+}
+
+void
+access_keys_put(struct access_keys *set)
+{
+    if (set != NULL &&
+        atomic_fetch_sub_explicit(&set->refs, 1, memory_order_acq_rel) == 1)
+        mem_free_secret(set);
+}
+
+const struct access_key *
+access_key_find(const struct access_keys *set, struct slice id)
+{
+    size_t first = 0;
+    size_t end = set->count;
+    while (first < end) {
+        size_t middle = first + (end - first) / 2;
+        int order = slice_compare(id_of(&set->keys[middle]), id);
+        if (order == 0)
+            return &set->keys[middle];
+        if (order < 0)
+            first = middle + 1;
+        else
+            end = middle;
+    }
+    return NULL;
+}
+
+static bool
+rule_fits(const struct access_rule *rule, struct slice queue)
+{
+    if (rule->is_prefix ? queue.size < rule->pattern_size
+                        : queue.size != rule->pattern_size)
+        return false;
+    return rule->pattern_size == 0 ||
+           memcmp(rule->pattern, queue.data, rule->pattern_size) == 0;
+}
+
+uint8_t
+access_rights(const struct access_key *key, struct slice queue)
+{
+    uint8_t sum = 0;
+    for (unsigned i = 0; i < key->rule_count; i++)
+        if (rule_fits(&key->rules[i], queue))
+            sum |= key->rules[i].rights;
+    return sum;
+}
+
+bool
+access_judge(const struct access_key *key,
+             struct slice queue,
+             uint8_t needed,
+             struct access_verdict *ret_verdict)
+{
+    const struct slice suffix = slice_from_text(SUBSCRIPTION_DLQ_SUFFIX);
+    unsigned held = access_rights(key, queue);
+    *ret_verdict = (struct access_verdict){.denies_queue = (held & needed) == 0};
+    if (queue.size <= suffix.size ||
+        memcmp(slice_end(queue) - suffix.size, suffix.data, suffix.size) != 0)
+        return !ret_verdict->denies_queue;
+    struct slice subscription = slice_of(queue.data, queue.size - suffix.size);
+    held &= ~(unsigned)ACCESS_CONSUME;
+    held |= access_rights(key, subscription) & (ACCESS_INSPECT | ACCESS_MANAGE);
+    if ((held & ACCESS_MANAGE) != 0)
+        held |= ACCESS_CONSUME;
+    ret_verdict->denies_dlq = (held & needed) == 0;
+    ret_verdict->may_browse = needed == ACCESS_CONSUME && (held & ACCESS_INSPECT) != 0;
+    return !ret_verdict->denies_queue || !ret_verdict->denies_dlq ||
+           ret_verdict->may_browse;
+}
+
+struct access_key *
+access_key_viewer(const struct access_key *key)
+{
+    struct access_key *viewer = mem_try_alloc(sizeof *viewer);
+    if (viewer == NULL)
+        return NULL;
+    *viewer = *key;
+    memset(viewer->secret, 0, sizeof viewer->secret);
+    memset(viewer->secret_size, 0, sizeof viewer->secret_size);
+    return viewer;
+}
+
+/* The next piece of text up to one of the separator, which goes with it. */
+static struct slice
+next_piece(struct slice *text, uint8_t separator)
+{
+    const uint8_t *end =
+        text->size == 0 ? NULL : memchr(text->data, separator, text->size);
+    size_t size = end == NULL ? text->size : (size_t)(end - text->data);
+    struct slice piece = slice_of(text->data, size);
+    *text = end == NULL ? slice_of(slice_end(*text), 0)
+                        : slice_of(end + 1, text->size - size - 1);
+    return piece;
+}
+
+static bool
+is_name_char(uint8_t c)
+{
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+           c == '-' || c == '_' || c == '.';
+}
+
+/* NULL, or what is wrong. */
+static const char *
+parse_pattern(struct slice text, struct access_rule *rule)
+{
+    if (text.size > 0 && text.data[text.size - 1] == '*') {
+        rule->is_prefix = true;
+        text.size--;
+    }
+    if (text.size == 0 && !rule->is_prefix)
+        return "a rule begins with a queue's name, the beginning of one and a *, or *";
+    if (text.size > ACCESS_PATTERN_BYTES)
+        return "a queue's name has at most 120 characters";
+    for (size_t i = 0; i < text.size; i++)
+        if (!is_name_char(text.data[i]))
+            return "a queue's name has only A-Z a-z 0-9 - _ and . (a * may end it)";
+    rule->pattern_size = (uint8_t)text.size;
+    if (text.size > 0)
+        memcpy(rule->pattern, text.data, text.size);
+    return NULL;
+}
+
+static uint8_t
+right_of(struct slice name)
+{
+    for (size_t i = 0; i < RIGHT_COUNT; i++)
+        if (slice_equal(name, slice_from_text(rights[i].name)))
+            return rights[i].right;
+    return 0;
+}
+
+static const char *
+parse_rule(struct slice text, struct access_rule *rule)
+{
+    const char *error = parse_pattern(next_piece(&text, ':'), rule);
+    if (error != NULL)
+        return error;
+    bool is_cut = text.size == 0 || text.data[text.size - 1] == ',';
+    do {
+        uint8_t right = right_of(next_piece(&text, ','));
+        if (right == 0 || is_cut)
+            return "after a rule's : come rights with commas between them: publish, "
+                   "consume, inspect, manage, admin";
+        rule->rights |= right;
+    } while (text.size > 0);
+    return NULL;
+}
+
+static const char *
+parse_rules(struct slice text, struct access_key *key)
+{
+    if (text.size > ACCESS_RULES_BYTES)
+        return "the rules have at most 1024 characters together";
+    key->rule_count = 0;
+    while (text.size > 0) {
+        struct slice rule = next_piece(&text, ' ');
+        if (rule.size == 0)
+            continue;
+        if (key->rule_count == ACCESS_RULES)
+            return "a key has at most 16 rules";
+        key->rules[key->rule_count] = (struct access_rule){0};
+        const char *error = parse_rule(rule, &key->rules[key->rule_count]);
+        if (error != NULL)
+            return error;
+        key->rule_count++;
+    }
+    return key->rule_count == 0 ? "there is no rule" : NULL;
+}
+
+enum status
+access_rules_parse(struct slice text,
+                   struct access_key *ret_key,
+                   const char **ret_error)
+{
+    struct access_key key = {0};
+    const char *error = parse_rules(text, &key);
+    if (error != NULL) {
+        *ret_error = error;
+        return ST_INVALID;
+    }
+    ret_key->rule_count = key.rule_count;
+    memcpy(ret_key->rules, key.rules, sizeof key.rules);
+    return ST_OK;
+}
+
+static void
+format_rule(const struct access_rule *rule, struct bytes *out)
+{
+    bytes_put(out, rule->pattern, rule->pattern_size);
+    if (rule->is_prefix)
+        bytes_put_u8(out, '*');
+    uint8_t before = ':';
+    for (size_t i = 0; i < RIGHT_COUNT; i++) {
+        if ((rule->rights & rights[i].right) == 0)
+            continue;
+        bytes_put_u8(out, before);
+        bytes_put_text(out, rights[i].name);
+        before = ',';
+    }
+}
+
+void
+access_rules_format(const struct access_key *key, struct bytes *out)
+{
+    for (unsigned i = 0; i < key->rule_count; i++) {
+        if (i > 0)
+            bytes_put_u8(out, ' ');
+        format_rule(&key->rules[i], out);
+    }
+}
+
+bool
+access_is_same_secret(struct slice a, struct slice b)
+{
+    volatile uint8_t difference = a.size != b.size || a.size == 0;
+    for (size_t i = 0; i < a.size && i < b.size; i++)
+        difference |= a.data[i] ^ b.data[i];
+    return difference == 0;
+}
+
+static bool
+is_word(struct slice text, size_t most)
+{
+    for (size_t i = 0; i < text.size; i++)
+        if (!is_name_char(text.data[i]))
+            return false;
+    return text.size > 0 && text.size <= most;
+}
+
+bool
+access_login_read(struct slice pair, struct access_login *ret_login)
+{
+    struct slice id = next_piece(&pair, ':');
+    if (!is_word(id, ACCESS_ID_BYTES) || !is_word(pair, ACCESS_SECRET_BYTES))
+        return false;
+    memset(ret_login, 0, sizeof *ret_login);
+    memcpy(ret_login->id, id.data, id.size);
+    memcpy(ret_login->secret, pair.data, pair.size);
+    return true;
+}
+
+const struct access_key *
+access_log_in(const struct access_keys *set,
+              const struct access_login *login,
+              uint64_t now_ms)
+{
+    const struct access_key *key = access_key_find(set, slice_from_text(login->id));
+    for (int i = 0; key != NULL && i < (now_ms < key->until_ms ? 2 : 1); i++)
+        if (access_is_same_secret(slice_of(key->secret[i], key->secret_size[i]),
+                                  slice_from_text(login->secret)))
+            return key;
+    return NULL;
+}

@@ -1,0 +1,356 @@
+/* Items that go to the leader. A request's context stays with its node. Ranges are checked
+ * as far as they index memory: what is only wrong is the broker's to refuse. */
+#include "rpc/encoding.h"
+
+#include "base/mem.h"
+#include "rpc/api_request.h"
+#include "rpc/reattach.h"
+
+static void
+code_publish(struct codec *c, struct publish_fields *p)
+{
+    if (code_number(c, p->body != NULL, 1) == 0)
+        return;
+    code_message_fields(c, &p->fields);
+    CODE_UP_TO(c, p->dedup_size, DEDUP_BYTES);
+    CODE_UP_TO(c, p->kind_size, LIMIT_KIND_BYTES);
+    CODE(c, p->path_size);
+    CODE(c, p->has_bad_labels);
+    size_t extra = (size_t)p->dedup_size + p->kind_size + p->path_size;
+    size_t size =
+        code_number(c, p->body == NULL ? 0 : p->body->size, reader_left(&c->in));
+    if (codec_reads(c)) {
+        p->body = blob_new(size + extra);
+        p->body->size = (uint32_t)size;
+        c->in.bad |= size < (size_t)p->fields.key_size + p->fields.attributes_size;
+    }
+    code_bytes(c, p->body->data, size + extra);
+}
+
+static void
+code_actor(struct codec *c, struct actor *actor)
+{
+    CODE_UP_TO(c, actor->kind, ACTOR_KINDS - 1);
+    CODE_UP_TO(c, actor->via, VIA_COUNT - 1);
+    CODE_TEXT(c, actor->name, actor->name_size);
+}
+
+static void
+code_verdict(struct codec *c, struct access_verdict *verdict)
+{
+    CODE(c, verdict->denies_queue);
+    CODE(c, verdict->denies_dlq);
+    CODE(c, verdict->may_browse);
+}
+
+static void
+code_credit(struct codec *c, struct credit_fields *credit)
+{
+    CODE(c, credit->limit);
+    CODE(c, credit->drain);
+}
+
+/* --- Requests --- */
+
+static void
+code_login(struct codec *c, struct login_fields *l)
+{
+    CODE_TEXT(c, l->link.name, l->link.name_size);
+    code_actor(c, &l->link.actor);
+    CODE(c, l->link.is_topic);
+    CODE(c, l->link.may_create);
+    CODE(c, l->link.is_taking);
+    code_verdict(c, &l->link.verdict);
+    CODE(c, l->queue);
+    code_bytes(c, l->source, sizeof l->source);
+    CODE_UP_TO(c, l->type, QUEUE_COPY);
+    CODE_UP_TO(c, l->role, ROLE_COUNT - 1);
+    CODE_TEXT(c, l->username, l->username_size);
+    CODE_TEXT(c, l->password, l->password_size);
+    CODE(c, l->has_capacity);
+    CODE(c, l->capacity);
+    CODE(c, l->has_session);
+    CODE(c, l->has_session_id);
+    CODE_ID(c, l->session);
+    CODE(c, l->replay);
+    code_publish(c, &l->publish);
+}
+
+static void
+code_settle(struct codec *c, struct settle_fields *s)
+{
+    CODE_ID(c, s->id);
+    CODE(c, s->has_id);
+    CODE_UP_TO(c, s->outcome, OUTCOME_UNSEEN);
+    if (CODE(c, s->has_retry))
+        CODE(c, s->retry_ms);
+    code_blob(c, &s->reason);
+}
+
+static void
+code_bulk(struct codec *c, struct admin_bulk *b)
+{
+    CODE_UP_TO(c, b->place, BULK_DLQ);
+    CODE(c, b->is_one);
+    CODE(c, b->is_dry);
+    CODE(c, b->has_after);
+    CODE(c, b->reasons);
+    CODE_TEXT(c, b->key, b->key_size);
+    CODE(c, b->older_secs);
+    CODE_ID(c, b->after);
+}
+
+static void
+code_query(struct codec *c, struct event_query *q)
+{
+    CODE_UP_TO(c, q->list, EVENTS_NOTICES);
+    CODE(c, q->count);
+    CODE(c, q->after);
+    CODE(c, q->from_ms);
+    CODE(c, q->to_ms);
+    CODE_TEXT(c, q->name, q->name_size);
+}
+
+static void
+code_admin(struct codec *c, struct admin_fields *a)
+{
+    CODE_UP_TO(c, a->command, ADMIN_REMOTE);
+    CODE(c, a->has_subscribe);
+    CODE(c, a->subscribe_secs);
+    CODE(c, a->flag);
+    CODE(c, a->has_date);
+    CODE(c, a->day);
+    CODE(c, a->is_before);
+    CODE(c, a->is_open);
+    CODE(c, a->is_detailed);
+    CODE(c, a->has_id);
+    CODE_ID(c, a->id);
+    CODE(c, a->count);
+    code_publish(c, &a->publish);
+    CODE_UP_TO(c, a->settings.count, SETTING_COUNT);
+    for (uint32_t i = 0; i < a->settings.count; i++) {
+        CODE_UP_TO(c, a->settings.items[i].id, SETTING_COUNT - 1);
+        CODE(c, a->settings.items[i].value);
+    }
+    code_bulk(c, &a->bulk);
+    code_query(c, &a->events);
+    code_blob(c, &a->remote.request);
+}
+
+/* The two share their place, and only the broker knows which one counts. */
+static void
+code_capacity(struct codec *c, struct request *r)
+{
+    uint32_t capacity = r->capacity;
+    code_credit(c, &r->credit);
+    r->capacity = CODE(c, capacity);
+}
+
+static void
+code_request(struct codec *c, struct request *r)
+{
+    enum parcel_kind kind = r->parcel.kind;
+    CODE(c, r->back);
+    CODE(c, r->ends);
+    if (CODE_UP_TO(c, r->code, FAILURE_END - 1) != 0 || kind == PARCEL_ADMIN) {
+        CODE(c, r->reply.number); /* the parser says more of its code in these two */
+        CODE_UP_TO(c, r->reply.setting, SETTING_COUNT);
+    }
+    if (codec_reads(c) && r->code != 0 && r->code < FAILURE_FIRST)
+        c->in.bad = true;
+    if (kind == PARCEL_LOGIN)
+        code_login(c, r->login);
+    else if (kind == PARCEL_PUBLISH)
+        code_publish(c, &r->publish);
+    else if (kind == PARCEL_SETTLE)
+        code_settle(c, &r->settle);
+    else if (kind == PARCEL_ADMIN)
+        code_admin(c, r->admin);
+    else if (kind == PARCEL_CAPACITY)
+        code_capacity(c, r);
+}
+
+/* --- Calls --- */
+
+static void
+code_send(struct codec *c, struct call_send *s)
+{
+    code_publish(c, &s->publish);
+    CODE(c, s->attributes_size);
+    CODE(c, s->attributes_kind);
+    CODE(c, s->priority);
+    CODE(c, s->has_delay);
+    CODE(c, s->is_body_dedup);
+    CODE_TEXT(c, s->dedup, s->dedup_size);
+    CODE(c, s->counted_bytes);
+    c->in.bad |= s->publish.body == NULL;
+}
+
+static void
+code_viewer(struct codec *c, struct access_key *key)
+{
+    CODE_TEXT(c, key->id, key->id_size);
+    CODE_UP_TO(c, key->rule_count, ACCESS_RULES);
+    for (unsigned i = 0; i < key->rule_count; i++) {
+        CODE_TEXT(c, key->rules[i].pattern, key->rules[i].pattern_size);
+        CODE(c, key->rules[i].is_prefix);
+        CODE(c, key->rules[i].rights);
+    }
+}
+
+static void
+code_about_queues(struct codec *c, struct call *call)
+{
+    code_actor(c, &call->actor);
+    CODE(c, call->has_dead_letters_to);
+    CODE_UP_TO(c, call->setting_count, SETTING_COUNT - 1); /* the broker may add one */
+    for (unsigned i = 0; i < call->setting_count; i++) {
+        CODE_UP_TO(c, call->settings[i].id, SETTING_COUNT - 1);
+        CODE(c, call->settings[i].is_default);
+        CODE(c, call->settings[i].value);
+    }
+    CODE_TEXT(c, call->target, call->target_size);
+    CODE_TEXT(c, call->prefix, call->prefix_size);
+    CODE_TEXT(c, call->after, call->after_size);
+    CODE(c, call->count);
+    if (CODE_ARRAY(c, call->viewer, 1))
+        code_viewer(c, call->viewer);
+    CODE(c, call->rate);
+    CODE_ID(c, call->run);
+}
+
+/* After its verb and its count of entries. */
+static void
+code_call(struct codec *c, struct call *call)
+{
+    CODE(c, call->flags);
+    CODE_TEXT(c, call->queue, call->queue_size);
+    code_verdict(c, &call->verdict);
+    if (call->verb >= CALL_QUEUE_CREATE) {
+        code_about_queues(c, call);
+    } else if (call->verb == CALL_RECEIVE || call->verb == CALL_PEEK) {
+        CODE(c, call->has_wait);
+        CODE(c, call->has_lease);
+        CODE(c, call->wait_secs);
+        CODE(c, call->lease_secs);
+    } else if (call->verb == CALL_SEND) {
+        for (unsigned i = 0; i < call->entries; i++)
+            code_send(c, &call->send[i]);
+    } else {
+        for (unsigned i = 0; i < call->entries; i++) {
+            CODE_ID(c, call->handles[i].id);
+            CODE(c, call->handles[i].lease);
+            CODE(c, call->handle_secs[i]);
+        }
+    }
+}
+
+/* --- Attaches and signals --- */
+
+/* After its count of messages. */
+static void
+code_attach(struct codec *c, struct attach *a)
+{
+    struct standing *s = &a->standing;
+    code_ticket(c, &s->ticket);
+    CODE_UP_TO(c, s->role, ROLE_COUNT - 1);
+    CODE_UP_TO(c, s->type, QUEUE_COPY);
+    CODE(c, s->is_link);
+    CODE(c, s->is_taking);
+    CODE(c, s->is_listening);
+    CODE(c, s->push_secs);
+    CODE(c, s->last_event);
+    CODE_ID(c, s->session);
+    code_credit(c, &s->credit);
+    CODE(c, s->delivered);
+    CODE(c, s->charged_bytes);
+    CODE(c, s->frames_sent);
+    CODE(c, s->bytes_sent);
+    code_string(c, a->key.id, sizeof a->key.id);
+    code_string(c, a->key.secret, sizeof a->key.secret);
+    for (uint32_t i = 0; i < a->sent_count; i++) {
+        CODE_ID(c, a->sent[i].id);
+        CODE_UP_TO(c, a->sent[i].number, s->delivered);
+    }
+}
+
+static void
+code_signal(struct codec *c, struct signal *signal)
+{
+    CODE(c, signal->frames_sent);
+    CODE(c, signal->bytes_sent);
+}
+
+/* --- Any of them. What decides the size of the parcel comes first --- */
+
+static struct parcel *
+code_new_call(struct codec *c, struct call *call)
+{
+    uint64_t verb = code_number(c, call == NULL ? 0 : call->verb, CALL_MOVE_CANCEL);
+    uint64_t entries = code_number(c, call == NULL ? 0 : call->entries, CALL_ENTRIES);
+    if (call == NULL)
+        call = call_new((enum call_verb)verb, 0, slice_of(NULL, 0), (uint8_t)entries);
+    if (call == NULL)
+        return NULL;
+    code_call(c, call);
+    return &call->parcel;
+}
+
+static struct parcel *
+code_new_attach(struct codec *c, struct attach *a)
+{
+    uint64_t count = code_number(c, a == NULL ? 0 : a->sent_count, ATTACH_SENT_MOST);
+    if (a == NULL)
+        a = mem_calloc(1, sizeof *a + count * sizeof *a->sent);
+    a->sent_count = (uint32_t)count;
+    code_attach(c, a);
+    return &a->parcel;
+}
+
+/* parcel: NULL when reading. */
+static struct parcel *
+code_up(struct codec *c, enum parcel_kind kind, struct parcel *parcel)
+{
+    if (kind == PARCEL_CALL)
+        return code_new_call(c, (struct call *)(void *)parcel);
+    if (kind == PARCEL_ATTACH)
+        return code_new_attach(c, (struct attach *)(void *)parcel);
+    if (kind == PARCEL_CLOSED || kind == PARCEL_PROGRESS) {
+        if (parcel == NULL)
+            parcel = mem_calloc(1, sizeof(struct signal));
+        code_signal(c, (struct signal *)(void *)parcel);
+        return parcel;
+    }
+    if (kind > PARCEL_REFUSED)
+        return NULL;
+    if (parcel == NULL)
+        parcel = (struct parcel *)(void *)request_new(kind, 0, slice_of(NULL, 0));
+    if (parcel != NULL)
+        code_request(c, (struct request *)(void *)parcel);
+    return parcel;
+}
+
+void
+item_put_up(struct codec *c, struct parcel *parcel)
+{
+    size_t begin = item_begin(c->out, (uint8_t)parcel->kind);
+    if (parcel_is_asked(parcel->kind))
+        code_parcel_number(c, parcel);
+    (void)code_up(c, parcel->kind, parcel);
+    item_end(c->out, begin);
+}
+
+struct parcel *
+item_get_up(const struct item *item)
+{
+    struct codec c = {.in = reader_of(item->fields)};
+    uint32_t number = parcel_is_asked(item->kind) ? read_u32(&c.in) : 0;
+    struct parcel *parcel = code_up(&c, item->kind, NULL);
+    if (parcel == NULL)
+        return NULL;
+    *parcel = (struct parcel){.conn = item->conn, .kind = item->kind, .number = number};
+    if (reader_done(&c.in))
+        return parcel;
+    parcel_free(parcel);
+    return NULL;
+}

@@ -1,0 +1,38 @@
+/* Failures: the table of error.h, to be asked. */
+#include "rpc/error.h"
+
+#include <stddef.h>
+
+struct failure_line {
+    uint16_t code;
+    enum failure_kind kind;
+    const char *text;
+};
+
+#define FAILURE_LINE(name, number, kind, text) {name, FAILURE_KIND_##kind, text},
+static const struct failure_line LINES[] = {FAILURES(FAILURE_LINE)};
+
+static const struct failure_line *
+find(unsigned code)
+{
+    const struct failure_line *unknown = NULL;
+    for (size_t i = 0; i < sizeof LINES / sizeof LINES[0]; i++) {
+        if (LINES[i].code == code)
+            return &LINES[i];
+        if (LINES[i].code == FAILURE_UNKNOWN)
+            unknown = &LINES[i];
+    }
+    return unknown;
+}
+
+enum failure_kind
+failure_kind(unsigned code)
+{
+    return find(code)->kind;
+}
+
+const char *
+failure_text(unsigned code)
+{
+    return find(code)->text;
+}

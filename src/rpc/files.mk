@@ -1,0 +1,14 @@
+# Internal requests, replies and error codes, and their encoding.
+noinst_LIBRARIES += src/rpc/librpc.a
+src_rpc_librpc_a_SOURCES = \
+	src/rpc/access.c src/rpc/access.h \
+	src/rpc/admin_request.h \
+	src/rpc/api_request.c src/rpc/api_request.h \
+	src/rpc/codec.c src/rpc/codec.h \
+	src/rpc/encode_request.c \
+	src/rpc/encode_response.c \
+	src/rpc/encoding.c src/rpc/encoding.h \
+	src/rpc/error.c src/rpc/error.h \
+	src/rpc/message_history.h \
+	src/rpc/reattach.h \
+	src/rpc/rpc.c src/rpc/rpc.h

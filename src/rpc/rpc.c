@@ -1,0 +1,245 @@
+/* Parcels: making and freeing them.
+ *
+ * Not what they mean (broker/broker.c and src/protocol). Invariant: a parcel owns
+ * everything that its pointers name, so that whoever holds it can free it on any
+ * thread. */
+#include "rpc/rpc.h"
+
+#include "base/mem.h"
+#include "base/text.h"
+#include "rpc/admin_request.h"
+#include "rpc/api_request.h"
+
+#include <assert.h>
+#include <string.h>
+
+struct request *
+request_new(enum parcel_kind kind, uint64_t conn, struct slice context)
+{
+    assert(kind <= PARCEL_REFUSED);
+    assert(context.size <= UINT16_MAX);
+    struct request *r = mem_try_calloc(1, sizeof *r + context.size);
+    if (r == NULL)
+        return NULL;
+    r->parcel.conn = conn;
+    r->parcel.kind = kind;
+    r->context_size = (uint16_t)context.size;
+    if (context.size > 0)
+        memcpy(r->context, context.data, context.size);
+    if (kind == PARCEL_LOGIN)
+        r->login = mem_try_calloc(1, sizeof *r->login);
+    if (kind == PARCEL_ADMIN)
+        r->admin = mem_try_calloc(1, sizeof *r->admin);
+    bool is_whole = (kind != PARCEL_LOGIN || r->login != NULL) &&
+                    (kind != PARCEL_ADMIN || r->admin != NULL);
+    if (is_whole)
+        return r;
+    mem_free(r);
+    return NULL;
+}
+
+static uint8_t *
+put_part(uint8_t *at, struct slice part)
+{
+    return part.size == 0 ? at : mempcpy(at, part.data, part.size);
+}
+
+bool
+publish_set_parts(struct publish_fields *publish, const struct publish_parts *parts)
+{
+    assert(parts->key.size <= LIMIT_KEY_BYTES && parts->dedup.size <= DEDUP_BYTES);
+    size_t size = parts->body.size + parts->key.size + parts->attributes.size;
+    bool has_bad_labels = !labels_are_good(&parts->labels);
+    struct labels labels =
+        has_bad_labels ? (struct labels){.kind.size = 0} : parts->labels;
+    struct blob *body =
+        blob_try_new(size + parts->dedup.size + labels.kind.size + labels.path.size);
+    if (body == NULL)
+        return false;
+    uint8_t *at = put_part(body->data, parts->body);
+    at = put_part(at, parts->key);
+    at = put_part(at, parts->attributes);
+    at = put_part(at, parts->dedup);
+    (void)put_part(put_part(at, labels.kind), labels.path);
+    body->size = (uint32_t)size;
+    publish->body = body;
+    publish->fields.key_size = (uint8_t)parts->key.size;
+    publish->fields.attributes_size = (uint32_t)parts->attributes.size;
+    publish->dedup_size = (uint8_t)parts->dedup.size;
+    publish->kind_size = (uint8_t)labels.kind.size;
+    publish->path_size = (uint8_t)labels.path.size;
+    publish->has_bad_labels = has_bad_labels;
+    return true;
+}
+
+struct blob *
+reason_new(struct slice text)
+{
+    size_t size = text.size < LIMIT_REASON_BYTES ? text.size : LIMIT_REASON_BYTES;
+    while (size > 0 && size < text.size && (text.data[size] & 0xc0) == 0x80)
+        size--; /* not within a character */
+    bool is_text = size > 0 && utf8_is_valid(slice_of(text.data, size));
+    struct blob *reason = is_text ? blob_try_new(size) : NULL;
+    if (reason == NULL)
+        return NULL;
+    uint8_t *line = memcpy(reason->data, text.data, size);
+    for (size_t i = 0; i < size; i++) {
+        if (line[i] == 0xc2 && line[i + 1] < 0xa0) /* U+0080 to U+009F */
+            line[i] = line[i + 1] = ' ';
+        else if (line[i] < ' ' || line[i] == 0x7f)
+            line[i] = ' ';
+    }
+    return reason;
+}
+
+static void
+share(struct blob *blob)
+{
+    if (blob != NULL)
+        (void)blob_get(blob);
+}
+
+struct parcel *
+parcel_copy(const struct parcel *asked)
+{
+    if (asked->kind == PARCEL_CALL)
+        return &call_copy((const struct call *)(const void *)asked)->parcel;
+    const struct request *from = (const struct request *)(const void *)asked;
+    struct request *r = mem_copy(from, sizeof *from + from->context_size);
+    if (asked->kind == PARCEL_LOGIN) {
+        r->login = mem_copy(from->login, sizeof *r->login);
+        share(r->login->publish.body);
+    } else if (asked->kind == PARCEL_ADMIN) {
+        r->admin = mem_copy(from->admin, sizeof *r->admin);
+        share(r->admin->publish.body);
+        share(r->admin->remote.request);
+    } else if (asked->kind == PARCEL_PUBLISH) {
+        share(r->publish.body);
+    } else if (asked->kind == PARCEL_SETTLE) {
+        share(r->settle.reason);
+    }
+    return &r->parcel;
+}
+
+/* Only administrators are told what needs memory. */
+static void
+clear_reply(struct request *r)
+{
+    struct reply *reply = &r->reply;
+    for (uint32_t i = 0; reply->is_detailed && i < reply->row_count; i++)
+        blob_put(reply->rows[i].dead_text);
+    if (reply->shape == REPLY_MESSAGE && reply->rows != NULL)
+        blob_put(reply->rows->body);
+    mem_free(reply->rows);
+    mem_free(reply->history);
+    mem_free(reply->config);
+    mem_free(reply->story);
+    *reply = (struct reply){.code = 0};
+    if (r->parcel.kind != PARCEL_ADMIN || r->admin == NULL)
+        return;
+    bytes_fini(&r->admin->members);
+    blob_put_secret(r->admin->remote.result);
+    blob_put_secret(r->admin->remote.text);
+    r->admin->remote.result = r->admin->remote.text = NULL;
+}
+
+void
+parcel_clear_answer(struct parcel *asked)
+{
+    if (asked->kind == PARCEL_CALL)
+        call_clear_answer((struct call *)(void *)asked);
+    else if (asked->kind == PARCEL_ADMIN)
+        clear_reply((struct request *)(void *)asked);
+}
+
+static void
+free_request(struct request *r)
+{
+    if (r->parcel.kind == PARCEL_ADMIN || r->reply.shape > REPLY_LOGOUT)
+        clear_reply(r);
+    if (r->parcel.kind == PARCEL_LOGIN && r->login != NULL) {
+        blob_put(r->login->publish.body);
+        mem_free_secret(r->login);
+    } else if (r->parcel.kind == PARCEL_ADMIN && r->admin != NULL) {
+        blob_put(r->admin->publish.body);
+        blob_put(r->admin->remote.request);
+        mem_free(r->admin->remote.caller);
+        mem_free(r->admin);
+    } else if (r->parcel.kind == PARCEL_PUBLISH) {
+        blob_put(r->publish.body);
+    } else if (r->parcel.kind == PARCEL_SETTLE) {
+        blob_put(r->settle.reason);
+    }
+    mem_free(r);
+}
+
+void
+parcel_free(struct parcel *parcel)
+{
+    if (parcel == NULL)
+        return;
+    switch (parcel->kind) {
+    case PARCEL_LOGIN:
+    case PARCEL_PUBLISH:
+    case PARCEL_SETTLE:
+    case PARCEL_CAPACITY:
+    case PARCEL_LOGOUT:
+    case PARCEL_ADMIN:
+    case PARCEL_REFUSED:
+        free_request((struct request *)(void *)parcel);
+        break;
+    case PARCEL_CALL:
+        call_fini((struct call *)(void *)parcel);
+        mem_free(parcel);
+        break;
+    case PARCEL_INQUIRY:
+        bytes_fini(&((struct inquiry *)(void *)parcel)->text);
+        bytes_fini(&((struct inquiry *)(void *)parcel)->answer);
+        mem_free_secret(parcel);
+        break;
+    case PARCEL_ATTACH:
+        mem_free_secret(parcel);
+        break;
+    case PARCEL_DELIVERY:
+        blob_put(((struct delivery *)(void *)parcel)->body);
+        mem_free(parcel);
+        break;
+    case PARCEL_PUSH:
+        bytes_fini(&((struct push *)(void *)parcel)->event);
+        mem_free(parcel);
+        break;
+    case PARCEL_CLOSED:
+    case PARCEL_PROGRESS:
+    case PARCEL_NOTICE:
+    case PARCEL_DRAINED:
+    case PARCEL_PROBE:
+    case PARCEL_CLOSE:
+        mem_free(parcel);
+        break;
+    }
+}
+
+void
+parcel_chain_free(struct mail_chain *chain)
+{
+    struct mail *mail = chain->first;
+    while (mail != NULL) {
+        struct mail *next = mail->next;
+        parcel_free((struct parcel *)(void *)mail);
+        mail = next;
+    }
+    *chain = (struct mail_chain){NULL, NULL};
+}
+
+void
+parcel_chain_move(struct mail_chain *to, struct mail_chain *more)
+{
+    if (more->first == NULL)
+        return;
+    if (to->last == NULL)
+        to->first = more->first;
+    else
+        to->last->next = more->first;
+    to->last = more->last;
+    *more = (struct mail_chain){NULL, NULL};
+}

@@ -1,0 +1,27 @@
+/* Doors: what clients of a node may speak, and where they come. */
+#ifndef HF_SERVER_LISTENERS_H
+#define HF_SERVER_LISTENERS_H
+
+#include "node/node.h"
+#include "protocol/amqp/amqp.h"
+#include "protocol/http/http.h"
+#include "protocol/websocket/websocket.h"
+
+#define DOORS_MAX 7
+
+struct doors {
+    struct net_door items[DOORS_MAX]; /* for net_open() */
+    size_t count;
+    struct websocket_options websocket;
+    struct http_options pull;
+    struct http_options pull_tls;
+    struct amqp_options amqp;
+    struct amqp_options amqp_login; /* with TLS too */
+    struct http_options admin;
+    const struct http_door *admin_door;
+};
+
+/* Those that the node's configuration opens. It points into itself: not to be copied. */
+void doors_init(struct doors *d, struct node *n);
+
+#endif

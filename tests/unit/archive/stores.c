@@ -1,0 +1,227 @@
+#include "tests/unit/archive/stores.h"
+
+#include "archive/listing.h"
+#include "base/mem.h"
+#include "queue/envelope.h"
+
+#include <string.h>
+
+static void
+give_cb(void *ctx, struct archive_job *job)
+{
+    struct kept *n = ctx;
+    if (job->kind == ARCHIVE_SEND) {
+        mail_chain_add(&n->all->nodes[job->peer - 1].inbox, &job->mail);
+        job->peer = (uint64_t)(n - n->all->nodes) + 1;
+        return;
+    }
+    n->has_synced |= job->kind == ARCHIVE_SYNC;
+    if (job->kind == ARCHIVE_LOOK)
+        n->status = job->look.status;
+    if (job->kind == ARCHIVE_READ) {
+        blob_put(n->read);
+        n->read = job->bytes;
+        job->bytes = NULL;
+    }
+    archive_job_free(job);
+}
+
+static void
+event_cb(void *ctx, const char *event, const char *fields)
+{
+    (void)ctx;
+    (void)event;
+    (void)fields;
+}
+
+static void
+handle(struct kept *n, struct archive_job *job)
+{
+    if (n->keeper != NULL)
+        keeper_handle(n->keeper, job, n->all->now_ms);
+    else
+        archive_job_free(job);
+}
+
+void
+kept_start(struct kept *n)
+{
+    const struct archive_files files = memfiles_table(&n->files);
+    kept_stop(n);
+    n->keeper = keeper_new(&files, &(struct keeper_callbacks){give_cb, event_cb, n});
+    n->files.writes = n->files.written_bytes = n->files.read_bytes = 0;
+}
+
+void
+kept_stop(struct kept *n)
+{
+    keeper_free(n->keeper);
+    n->keeper = NULL;
+}
+
+void
+kept_list(struct kept *n, bool is_of_start)
+{
+    struct archive_job *job = archive_job_new(ARCHIVE_LIST);
+    (void)archive_listing_make(n->all->state, NULL, 0, &job->listing);
+    job->listing.is_of_start = is_of_start;
+    handle(n, job);
+}
+
+void
+kept_replay(struct kept *n, size_t from)
+{
+    struct archive_job *job = archive_job_new(ARCHIVE_WRITE);
+    struct blob **log = n->all->log;
+    job->write.entries = mem_calloc(n->all->log_count, sizeof(struct archive_entry));
+    for (size_t i = from; i < n->all->log_count; i++)
+        job->write.entries[job->write.count++] =
+            (struct archive_entry){blob_get(log[i]), blob_slice(log[i])};
+    handle(n, job);
+}
+
+void
+kept_sync(struct kept *n)
+{
+    n->has_synced = false;
+    handle(n, archive_job_new(ARCHIVE_SYNC));
+}
+
+void
+kept_receive(struct kept *n, uint64_t peer, struct blob *frame)
+{
+    struct archive_job *job = archive_job_new(ARCHIVE_RECEIVE);
+    job->peer = peer;
+    job->bytes = frame;
+    handle(n, job);
+}
+
+const struct blob *
+kept_read(struct kept *n,
+          struct listed_segment segment,
+          uint32_t offset,
+          bool is_suspect)
+{
+    struct archive_job *job = archive_job_new(ARCHIVE_READ);
+    job->read = (struct archive_read){
+        1,      segment.name.topic,          segment.name.position,
+        offset, segment.size_bytes - offset, is_suspect};
+    handle(n, job);
+    return n->read;
+}
+
+static void
+look(struct kept *n)
+{
+    struct archive_job *job = archive_job_new(ARCHIVE_LOOK);
+    struct archive_view *view = &job->look.view;
+    for (size_t i = 0; i < KEEPERS; i++)
+        if (&n->all->nodes[i] != n && n->all->nodes[i].keeper != NULL)
+            view->peers[view->peer_count++] = i + 1;
+    view->has_all_peers = view->peer_count == KEEPERS - 1;
+    view->is_current = !n->is_replaying;
+    handle(n, job);
+}
+
+static void
+step(struct kept *n)
+{
+    for (struct mail *m = n->inbox.first; m != NULL && !n->is_deaf; m = m->next) {
+        struct archive_job *job = CONTAINER_OF(m, struct archive_job, mail);
+        kept_receive(n, job->peer, blob_get(job->bytes));
+    }
+    archive_jobs_free(n->inbox.first);
+    n->inbox = (struct mail_chain){0};
+    while (n->keeper != NULL &&
+           keeper_step(n->keeper, n->all->now_ms) <= n->all->now_ms)
+        ; /* a keeper that never rests fails the test by its timeout */
+}
+
+void
+keepers_run(struct keepers *t, uint64_t ms)
+{
+    for (size_t i = 0; i < KEEPERS; i++) {
+        kept_list(&t->nodes[i], false);
+        look(&t->nodes[i]);
+    }
+    for (; ms > 0; ms--, t->now_ms++)
+        for (size_t i = 0; i < KEEPERS; i++)
+            step(&t->nodes[i]);
+    for (size_t i = 0; i < KEEPERS; i++)
+        look(&t->nodes[i]);
+}
+
+void
+keepers_commit(struct keepers *t, const struct record *record)
+{
+    struct bytes entry = {0};
+    entry_begin(&entry, t->now_ms++);
+    entry_add(&entry, record);
+    t->log[t->log_count++] = blob_copy(slice_of(entry.data, entry.size));
+    state_apply(t->state, t->log_count, slice_of(entry.data, entry.size));
+    bytes_fini(&entry);
+    for (size_t i = 0; i < KEEPERS; i++)
+        kept_replay(&t->nodes[i], t->log_count - 1);
+}
+
+void
+keepers_publish(struct keepers *t, uint32_t topic, size_t body_bytes)
+{
+    const struct queue *q = state_queue(t->state, topic);
+    struct record record = {.type = RECORD_PUBLISH, .queue = topic};
+    struct record_publish *p = &record.publish;
+    uint8_t envelope[ENVELOPE_HEAD_BYTES] = {0};
+    uint8_t *body =
+        memset(mem_alloc(body_bytes), 'a' + (int)(t->log_count % 26), body_bytes);
+    *p = (struct record_publish){.fields = message_fields_default()};
+    record_publish_set_body(p, slice_from_text("key"), slice_of(body, body_bytes));
+    put_u64(envelope, q->topic->end.sequence);
+    p->envelope = slice_of(envelope, sizeof envelope);
+    p->fields.envelope_size = sizeof envelope;
+    p->fields.received_ms = t->now_ms;
+    p->fields.ttl_ms = t->log_count % 2 == 0 ? 0 : 1000000; /* a field to pass over */
+    p->place = topic_next_place(q, t->now_ms);
+    keepers_commit(t, &record);
+    mem_free(body);
+}
+
+struct listed_segment
+keepers_segment(const struct keepers *t, uint32_t topic, uint32_t i)
+{
+    const struct queue *q = state_queue(t->state, topic);
+    return archive_listed(q, &q->topic->segments[i]);
+}
+
+void
+keepers_init(struct keepers *t, uint32_t segment_bytes)
+{
+    *t = (struct keepers){.state = state_new(), .now_ms = 1000};
+    for (size_t i = 0; i < KEEPERS; i++) {
+        t->nodes[i].all = t;
+        kept_start(&t->nodes[i]);
+    }
+    for (uint32_t number = 1; number <= 2; number++) {
+        struct record record = {
+            .type = RECORD_QUEUE_CREATE,
+            .queue = number,
+            .create = {.name = slice_from_text(number == 1 ? "one" : "two")}};
+        settings_defaults(TIER_STANDARD, 1u << 30, record.create.settings);
+        record.create.settings[SETTING_ARCHIVE_MAX_BYTES] = 8 * segment_bytes;
+        keepers_commit(t, &record);
+        keepers_commit(t, &(struct record){.type = RECORD_TOPIC_MAKE, .queue = number});
+    }
+}
+
+void
+keepers_fini(struct keepers *t)
+{
+    for (struct kept *n = t->nodes; n < t->nodes + KEEPERS; n++) {
+        kept_stop(n);
+        memfiles_clear(&n->files);
+        archive_jobs_free(n->inbox.first);
+        blob_put(n->read);
+    }
+    for (size_t i = 0; i < t->log_count; i++)
+        blob_put(t->log[i]);
+    state_free(t->state);
+}

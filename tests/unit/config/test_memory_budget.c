@@ -1,0 +1,106 @@
+/* Tests of the memory that a node may use: where its limit is found. */
+#include "config/memory_budget.h"
+#include "tests/unit/config/suites.h"
+#include "tests/unit/temp_dir.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define MIB ((uint64_t)1 << 20)
+
+static char root[64];
+
+static void
+setup(void)
+{
+    (void)snprintf(root, sizeof root, "/tmp/holdfast-memory-XXXXXX");
+    ck_assert_ptr_nonnull(mkdtemp(root));
+}
+
+static void
+teardown(void)
+{
+    folder_remove(root);
+}
+
+START_TEST(the_nearest_limit_of_version_2_counts)
+{
+    folder_put(root, "cgroup", "0::/system.slice/holdfast.service\n");
+    folder_put(root, "mountinfo",
+               "30 23 0:26 / %s/v2 rw - cgroup2 cgroup2 rw,nsdelegate\n", root);
+    folder_put(root, "v2/system.slice/holdfast.service/memory.max", "max\n");
+    folder_put(root, "v2/system.slice/holdfast.service/memory.high", "%llu\n",
+               900ull << 20);
+    folder_put(root, "v2/system.slice/memory.max", "%llu\n", 700ull << 20);
+    folder_put(root, "v2/memory.max", "%llu\n", 800ull << 20);
+    ck_assert_uint_eq(memory_cgroup_limit(root), 700 * MIB);
+}
+END_TEST
+
+START_TEST(so_does_one_of_version_1)
+{
+    folder_put(root, "cgroup", "9:cpu,cpuacct:/other\n4:memory:/a/b\n0::/\n");
+    folder_put(root, "mountinfo",
+               "36 32 0:33 / %s/cpu rw shared:9 - cgroup cgroup rw,cpu,cpuacct\n"
+               "37 32 0:34 / %s/v1 rw shared:9 - cgroup cgroup rw,memory\n"
+               "42 32 0:39 / %s/v2 rw - cgroup2 cgroup2 rw\n",
+               root, root, root);
+    folder_put(root, "cpu/other/memory.limit_in_bytes", "1\n");
+    folder_put(root, "v1/a/b/memory.limit_in_bytes", "9223372036854771712\n");
+    folder_put(root, "v1/a/memory.limit_in_bytes", "%llu\n", 600ull << 20);
+    ck_assert_uint_eq(memory_cgroup_limit(root), 600 * MIB);
+}
+END_TEST
+
+START_TEST(in_a_container_the_mounted_part_counts)
+{
+    folder_put(root, "cgroup", "4:memory:/docker/1234/inner\n");
+    folder_put(root, "mountinfo",
+               "37 32 0:34 /docker/1234 %s/v1 rw - cgroup cgroup rw,memory\n", root);
+    folder_put(root, "v1/memory.limit_in_bytes", "%llu\n", 600ull << 20);
+    folder_put(root, "v1/inner/memory.limit_in_bytes", "%llu\n", 500ull << 20);
+    ck_assert_uint_eq(memory_cgroup_limit(root), 500 * MIB);
+    /* Not below what is mounted. */
+    folder_put(root, "cgroup", "4:memory:/docker/12345\n");
+    ck_assert_uint_eq(memory_cgroup_limit(root), 600 * MIB);
+}
+END_TEST
+
+START_TEST(without_a_group_there_is_the_machine)
+{
+    struct memory m;
+    ck_assert_uint_eq(memory_cgroup_limit(root), UINT64_MAX);
+    memory_find(root, 64, &m);
+    ck_assert_uint_gt(m.limit_bytes, 0);
+    ck_assert_uint_lt(m.messages_bytes + m.net.unread_bytes + m.net.unanswered_bytes +
+                          m.net.strangers_bytes,
+                      m.limit_bytes);
+}
+END_TEST
+
+START_TEST(memory_is_short_until_some_is_free)
+{
+    const struct memory m = {.limit_bytes = 800, .address_bytes = UINT64_MAX};
+    ck_assert(!memory_is_short(&m, &(struct memory_use){700, 9999}, false));
+    ck_assert(memory_is_short(&m, &(struct memory_use){701, 9999}, false));
+    ck_assert(memory_is_short(&m, &(struct memory_use){601, 9999}, true));
+    ck_assert(!memory_is_short(&m, &(struct memory_use){600, 9999}, true));
+    const struct memory narrow = {.limit_bytes = 800, .address_bytes = 1600};
+    ck_assert(memory_is_short(&narrow, &(struct memory_use){100, 1501}, false));
+}
+END_TEST
+
+Suite *
+memory_suite(void)
+{
+    Suite *s = suite_create("memory");
+    TCase *t = tcase_create("memory");
+    tcase_add_checked_fixture(t, setup, teardown);
+    tcase_add_test(t, the_nearest_limit_of_version_2_counts);
+    tcase_add_test(t, so_does_one_of_version_1);
+    tcase_add_test(t, in_a_container_the_mounted_part_counts);
+    tcase_add_test(t, without_a_group_there_is_the_machine);
+    tcase_add_test(t, memory_is_short_until_some_is_free);
+    suite_add_tcase(s, t);
+    return s;
+}

@@ -1,0 +1,15 @@
+/* tests/unit/test-insight: the unit tests of src/diagnostics. CK_RUN_SUITE picks one suite. */
+#include "tests/unit/diagnostics/suites.h"
+
+#include <stdlib.h>
+
+int
+main(void)
+{
+    SRunner *runner = srunner_create(suite_problems());
+    srunner_add_suite(runner, suite_survey());
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}

@@ -1,0 +1,10 @@
+/* The suites of tests/unit/test-insight. */
+#ifndef HF_TESTS_UNIT_DIAGNOSTICS_SUITES_H
+#define HF_TESTS_UNIT_DIAGNOSTICS_SUITES_H
+
+#include <check.h>
+
+Suite *suite_problems(void);
+Suite *suite_survey(void);
+
+#endif

@@ -1,0 +1,187 @@
+/* Tests of surveys of a real broker: what takes minutes to show, and the bounds. */
+#include "tests/unit/broker/calls.h"
+#include "tests/unit/diagnostics/suites.h"
+
+#include "diagnostics/browse.h"
+#include "diagnostics/report.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static struct world w;
+static struct survey survey;
+static struct report report;
+static struct bytes out;
+
+/* A round after so much time. */
+static void
+pass(uint64_t ms)
+{
+    world_tick(&w, ms);
+    world_commit(&w);
+    world_drain(&w);
+    survey_queues(&survey, w.state, w.b, broker_cluster_time_ms(w.b));
+}
+
+static void
+setup(void)
+{
+    calls_begin(&w);
+    survey_init(&survey);
+    survey_cluster(&survey,
+                   &(struct cluster_facts){.is_serving = true, .has_room = true},
+                   WORLD_WALL_MS);
+    pass(0);
+}
+
+static void
+teardown(void)
+{
+    survey_clear(&survey);
+    bytes_fini(&out);
+    calls_end(&w);
+}
+
+static bool
+always_cb(const void *ctx, const struct queue *q)
+{
+    (void)ctx;
+    (void)q;
+    return true;
+}
+
+static struct report *
+new_report(void)
+{
+    report = (struct report){.survey = &survey,
+                             .state = w.state,
+                             .broker = w.b,
+                             .now_ms = broker_cluster_time_ms(w.b),
+                             .sees_cb = always_cb,
+                             .reads_cb = always_cb};
+    bytes_clear(&out);
+    json_write_begin(&report.w, &out);
+    return &report;
+}
+
+/* part has ' for ". */
+static void
+expect(const char *part)
+{
+    bytes_put_u8(&out, 0);
+    for (size_t i = 0; i < out.size; i++)
+        out.data[i] = out.data[i] == '"' ? '\'' : out.data[i];
+    const char *all = (const char *)out.data;
+    ck_assert_msg(strstr(all, part) != NULL, "no %s in %.3000s", part, all);
+}
+
+START_TEST(minutes_have_their_rates_and_none_before_the_first_reading)
+{
+    struct trend_reading reading = {WORLD_WALL_MS + 30000, {500, 500, 500}};
+    struct trend t;
+    trend_init(&t, &reading);
+    for (int second = 0; second < 90; second++) {
+        reading.at_ms += 1000;
+        reading.totals[FLOW_IN] += 4;
+        reading.totals[FLOW_DEAD] += second == 40;
+        trend_add(&t, &reading);
+    }
+    ck_assert_double_eq_tol(trend_rate(&t, FLOW_IN), 4, 0.001);
+    trend_put_history(&new_report()->w, &t, 4);
+    expect("{'in':[null,4.00,4.00,4.00],'out':[null,0,0,0],'dead':[null,0,1,0]}");
+    for (int second = 0; second < 3600; second++) {
+        reading.at_ms += 1000;
+        trend_add(&t, &reading);
+        ck_assert(second < 10 || trend_rate(&t, FLOW_IN) < 0.001);
+    }
+    trend_put_history(&new_report()->w, &t, 3);
+    expect("{'in':[0,0,0],'out':[0,0,0],'dead':[0,0,0]}");
+    trend_fini(&t);
+}
+END_TEST
+
+START_TEST(a_queue_lacks_a_consumer_then_grows_then_has_a_stuck_one)
+{
+    send_many(&w, 2 * CALL_ENTRIES);
+    pass(MINUTE_MS / 2);
+    report_problems(new_report(), NULL, NULL);
+    expect("'problem_count':0");
+    pass(MINUTE_MS);
+    report_problems(new_report(), NULL, NULL);
+    expect("[{'kind':'no-consumer','severity':'warn','queue':'demo'");
+    subscribe(&w, 5);
+    send_many(&w, 4 * CALL_ENTRIES);
+    pass(MINUTE_MS);
+    report_problems(new_report(), NULL, NULL);
+    expect("[{'kind':'growing'");
+    expect("Its only consumer is full.");
+    expect("'problem_count':1");
+    pass(15 * MINUTE_MS);
+    report_problems(new_report(), NULL, NULL);
+    expect("[{'kind':'backlog'");
+    expect("has held a message for 16 minutes.");
+}
+END_TEST
+
+START_TEST(the_worst_queues_are_listed_and_the_rest_is_summed)
+{
+    uint64_t batch;
+    for (int i = 0; i < 60; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "q%d", i);
+        create_queue(&w, name);
+    }
+    pass(1000);
+    ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("demo"), &batch), ST_OK);
+    report_queues(new_report(), "");
+    expect("'total':{'queues':60,");
+    create_queue(&w, "demo");
+    send_text(&w, "x", 0);
+    pass(1000);
+    ck_assert_uint_eq(survey.queues.count, 61);
+    ck_assert_ptr_null(survey_next(&survey, NULL)->trend.minutes);
+    report_queues(new_report(), "");
+    expect("'queues':[{'queue':'demo','kind':'queue','waiting':1,");
+    expect("'total':{'queues':61,'waiting':1,'held':0,'dead':0,'delayed':0,'in':1.00,");
+    expect("'rest':{'queues':11,'waiting':0,");
+    report_queues(new_report(), "q5");
+    expect("'total':{'queues':11,");
+}
+END_TEST
+
+START_TEST(a_long_queue_is_sampled_and_searched_in_steps)
+{
+    struct search search = {
+        .queue = world_queue(&w), .match = slice_from_text("needle"), .count = 10};
+    struct uuid after;
+    send_many(&w, (SEARCH_LOOKED_MOST / CALL_ENTRIES + 1) * CALL_ENTRIES);
+    send_text(&w, "a needle", 0);
+    pass(1000);
+    report_queue(new_report(), search.queue);
+    expect("'count':5000}],'looked':5000,'of':50");
+    messages_put_page(&new_report()->w, w.state, w.b, &search);
+    struct slice next =
+        slice_of(out.data + out.size - 1 - UUID_TEXT_SIZE, UUID_TEXT_SIZE);
+    ck_assert_int_eq(uuid_parse(next, &after), ST_OK);
+    expect("'messages':[],'looked':5000,'next':");
+    search.after = &after;
+    messages_put_page(&new_report()->w, w.state, w.b, &search);
+    expect("'body':'a needle'");
+    ck_assert_ptr_null(strstr((const char *)out.data, "'next'"));
+}
+END_TEST
+
+Suite *
+suite_survey(void)
+{
+    Suite *suite = suite_create("survey");
+    TCase *tc = tcase_create("survey");
+    tcase_set_timeout(tc, 60);
+    tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_add_test(tc, minutes_have_their_rates_and_none_before_the_first_reading);
+    tcase_add_test(tc, a_queue_lacks_a_consumer_then_grows_then_has_a_stuck_one);
+    tcase_add_test(tc, the_worst_queues_are_listed_and_the_rest_is_summed);
+    tcase_add_test(tc, a_long_queue_is_sampled_and_searched_in_steps);
+    suite_add_tcase(suite, tc);
+    return suite;
+}

@@ -1,0 +1,165 @@
+/* Tests of the rules, on both sides of each threshold, and of their sentences. */
+#include "tests/unit/diagnostics/suites.h"
+
+#include "diagnostics/problem_text.h"
+#include "diagnostics/rates.h"
+
+#define NOW         UINT64_C(1796083200000)
+#define DAY         (24 * HOUR_MS)
+#define GIB         (UINT64_C(1) << 30)
+#define ROWS(table) ((int)(sizeof table / sizeof table[0]))
+
+static const struct cluster_facts TWO_OF_THREE = {
+    .node = 1, .is_serving = true, .voters = 3, .voters_reached = 2};
+
+/* expected: severity, kind and text of each problem; "": there is none. */
+static void
+expect(const struct problems *p, struct subject of, const char *expected)
+{
+    struct bytes all = {0};
+    of.now_ms = NOW;
+    of.cluster = &TWO_OF_THREE;
+    for (enum problem_kind kind = 0; kind < PROBLEM_KIND_COUNT; kind++) {
+        struct sentences s;
+        if (p->severity[kind] == SEVERITY_NONE)
+            continue;
+        sentences_init(&s, kind, &of);
+        ck_assert(s.cause.size > 0 && s.next != NULL && p->worst == p->severity[kind]);
+        bytes_printf(&all, "%s %s: %.*s", severity_name(p->severity[kind]),
+                     problem_kind_name(kind), (int)s.text.size,
+                     (const char *)s.text.data);
+        sentences_fini(&s);
+    }
+    bytes_put_u8(&all, 0);
+    ck_assert_str_eq((const char *)all.data, expected);
+    bytes_fini(&all);
+}
+
+static const struct {
+    struct queue_facts facts;
+    const char *expected;
+} QUEUES[] = {
+    {{.waiting = 1204, .oldest_age_ms = MINUTE_MS - 1}, ""},
+    {{.waiting = 1204, .oldest_age_ms = MINUTE_MS},
+     "warn no-consumer: 1,204 messages waiting, and no consumer."},
+    {{.waiting = 1, .oldest_age_ms = MINUTE_MS, .polls = 1}, ""},
+    {{.waiting = 1, .oldest_age_ms = MINUTE_MS, .delivered_ms = NOW - 1000}, ""},
+    {{.waiting = 99, .oldest_age_ms = DAY, .has_strays = true}, ""},
+    {{.waiting = 9, .oldest_age_ms = MINUTE_MS, .consumers = 1}, ""},
+    {{.waiting = 15,
+      .oldest_age_ms = DAY,
+      .consumers = 1,
+      .earlier_waiting = 5,
+      .earlier_ms = NOW - MINUTE_MS},
+     "warn growing: 15 messages waiting, up by 10 in the last 60 seconds."},
+    {{.waiting = 1, .oldest_age_ms = 5 * MINUTE_MS, .consumers = 1},
+     "warn backlog: 1 message waiting, the oldest for 5 minutes."},
+    {{.messages_percent = 79, .memory_percent = 79}, ""},
+    {{.messages_percent = 80}, "warn nearly-full: 80% full."},
+    {{.memory_percent = 98}, "wrong nearly-full: 98% full."},
+    {{.dead = 19, .died_ms = NOW}, "warn dead-letters: 19 dead letters."},
+    {{.dead = 20, .died_ms = NOW}, "wrong dead-letters: 20 dead letters."},
+    {{.dead = 20, .died_ms = NOW - HOUR_MS}, ""},
+    {{.died_ms = NOW}, ""},
+    {{.dead_elsewhere = 50, .died_ms = NOW},
+     "warn dead-letters: Messages have died within the last hour."},
+    {{.slowest_age_ms = 15 * MINUTE_MS - 1}, ""},
+    {{.slowest_age_ms = 15 * MINUTE_MS, .slowest_session = 7},
+     "warn stuck-holder: Session 7 has held a message for 15 minutes."},
+    {{.lag = 5, .caught_up_ms = NOW - 1000}, ""},
+    {{.lag = 1000000}, "warn behind: 1,000,000 messages behind its topic."},
+    {{.lag = 5, .is_paused = true},
+     "warn paused: Paused, 5 messages behind its topic."},
+    {{.missed = 3, .missed_ms = NOW},
+     "wrong missed: Has missed 3 messages of its topic so far."},
+    {{.missed = 3, .missed_ms = NOW - HOUR_MS}, ""},
+    {{.run_failed_ms = NOW, .run_moved = 2, .run_failure = FAILURE_TARGET_FULL},
+     "warn run-failed: Its last run failed after 2 messages."},
+    {{.run_failed_ms = NOW - HOUR_MS}, ""},
+};
+
+START_TEST(a_queue_is_judged_by_its_facts)
+{
+    struct problems p = {0};
+    problems_judge_queue(&p, &QUEUES[_i].facts, NOW);
+    expect(&p, (struct subject){.queue = &QUEUES[_i].facts}, QUEUES[_i].expected);
+}
+END_TEST
+
+#define HEALTH(...)                                                                    \
+    {                                                                                  \
+        .is_reached = true, .health = { __VA_ARGS__ }                                  \
+    }
+
+static const struct {
+    struct node_facts facts;
+    const char *expected;
+} NODES[] = {
+    {{.is_reached = true, .lag_ms = 4999}, ""},
+    {{.is_reached = true, .lag_ms = 5000},
+     "warn node-behind: At least 5 seconds behind the leader."},
+    {{.is_voter = true, .lag_ms = 5000},
+     "wrong node-down: Not reachable, which leaves 2 of 3 voting nodes."},
+    {HEALTH([HEALTH_DISK_BYTES] = 100 * GIB, [HEALTH_DISK_FREE_BYTES] = 10 * GIB), ""},
+    {HEALTH([HEALTH_DISK_BYTES] = 100 * GIB, [HEALTH_DISK_FREE_BYTES] = GIB),
+     "warn disk-low: Only 1,024 MiB of the disk's 100 GiB are free."},
+    {HEALTH([HEALTH_DISK_BYTES] = GIB, [HEALTH_DISK_FULL] = 1),
+     "wrong disk-full: The disk is full: 0 MiB free."},
+    {HEALTH([HEALTH_DISK_FULL] = 1), "wrong disk-full: The disk is full."},
+    {HEALTH([HEALTH_DISK_SLOW] = 1, [HEALTH_SYNC_US] = 310000),
+     "warn disk-slow: The disk is slow: its latest syncs took 310 ms each."},
+    {HEALTH([HEALTH_CLOCK_AHEAD_MS] = 2000), ""},
+    {HEALTH([HEALTH_CLOCK_AHEAD_MS] = 3000),
+     "warn clock-skew: The clock is 3 seconds ahead of the rest of the cluster."},
+    {HEALTH([HEALTH_CLOCK_BEHIND_MS] = DAY),
+     "wrong clock-skew: The clock is 24 hours behind the rest of the cluster."},
+    {HEALTH([HEALTH_MEMORY_PERCENT] = 80),
+     "warn memory: 80% of the memory for messages is in use."},
+    {HEALTH([HEALTH_MEMORY_SHORT] = 1, [HEALTH_MEMORY_BYTES] = 16 * GIB),
+     "wrong memory: Nearly all of its 16 GiB of memory are in use."},
+    {HEALTH([HEALTH_CLIENT_CERTIFICATE_MS] = NOW + 14 * DAY), ""},
+    {HEALTH([HEALTH_CLIENT_CERTIFICATE_MS] = NOW + 13 * DAY),
+     "warn certificate: The certificate in client-cert expires in 13 days."},
+    {HEALTH([HEALTH_CLIENT_CERTIFICATE_MS] = NOW + 99 * DAY,
+            [HEALTH_CLUSTER_CERTIFICATE_MS] = NOW - DAY),
+     "wrong certificate: The certificate in cluster-cert expired 24 hours ago."},
+    {HEALTH([HEALTH_SEGMENTS_MISSING] = 2),
+     "warn archive: 2 archive segments missing."},
+    {HEALTH([HEALTH_SEGMENTS_LOST] = 1), "wrong archive: 1 archive segment lost."},
+};
+
+START_TEST(a_node_is_judged_by_its_facts)
+{
+    struct problems p = {0};
+    problems_judge_node(&p, &NODES[_i].facts, NOW);
+    expect(&p, (struct subject){.node = &NODES[_i].facts}, NODES[_i].expected);
+}
+END_TEST
+
+START_TEST(a_problem_keeps_its_beginning_until_it_ends)
+{
+    const struct cluster_facts well = {.is_serving = true, .has_room = true};
+    struct problems p = {0};
+    problems_judge_cluster(&p, &TWO_OF_THREE, NOW);
+    problems_judge_cluster(&p, &TWO_OF_THREE, NOW + 1);
+    expect(&p, (struct subject){0}, "wrong no-room: Durable messages are refused.");
+    ck_assert_uint_eq(p.since_ms[PROBLEM_NO_ROOM], NOW);
+    problems_judge_cluster(&p, &well, NOW + 2);
+    ck_assert_int_eq(p.worst, SEVERITY_NONE);
+    problems_judge_cluster(&p, &TWO_OF_THREE, NOW + 3);
+    ck_assert_uint_eq(p.since_ms[PROBLEM_NO_ROOM], NOW + 3);
+}
+END_TEST
+
+Suite *
+suite_problems(void)
+{
+    Suite *suite = suite_create("problems");
+    TCase *tc = tcase_create("problems");
+    tcase_set_timeout(tc, 60);
+    tcase_add_loop_test(tc, a_queue_is_judged_by_its_facts, 0, ROWS(QUEUES));
+    tcase_add_loop_test(tc, a_node_is_judged_by_its_facts, 0, ROWS(NODES));
+    tcase_add_test(tc, a_problem_keeps_its_beginning_until_it_ends);
+    suite_add_tcase(suite, tc);
+    return suite;
+}

@@ -1,0 +1,8 @@
+# The unit tests of src/protocol.
+check_PROGRAMS += tests/unit/test-protocol
+tests_unit_test_protocol_SOURCES = \
+	tests/unit/protocol/help.h \
+	tests/unit/protocol/main.c \
+	tests/unit/protocol/suites.h \
+	tests/unit/protocol/test_output.c
+tests_unit_test_protocol_LDADD = src/protocol/libprotocol.a $(RPC_LIBS) $(UNIT_LIBS)

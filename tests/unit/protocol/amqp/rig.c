@@ -1,0 +1,208 @@
+/* Rig: it does for the door what src/net does, in the same order. */
+#include "tests/unit/protocol/amqp/rig.h"
+
+#include "base/mem.h"
+#include "broker/operate.h"
+#include "tests/unit/gateway/travel.h"
+
+#include <assert.h>
+#include <string.h>
+
+static uint64_t
+wall_ms_cb(void *rig)
+{
+    return ((struct rig *)rig)->world.wall_ms;
+}
+
+static struct access_keys *
+keys_cb(void *rig)
+{
+    return access_keys_get(((struct rig *)rig)->keys);
+}
+
+static struct login *
+log_in(struct stream *s, struct request *request)
+{
+    struct login *login = mem_calloc(1, sizeof *login);
+    login->account.parcel.kind = PARCEL_CLOSED;
+    login->account.parcel.conn = request->parcel.conn;
+    list_push_back(&CONTAINER_OF(s, struct rig, sockets.stream)->logins,
+                   &login->in_conn);
+    stream_ask(s, request, 0, 0);
+    return login;
+}
+
+static void
+log_out(struct stream *s, struct login *login)
+{
+    output_forget_login(&s->out, login);
+    list_remove(&login->in_conn);
+    mail_chain_add(&s->turn->to_core, &login->account.parcel.mail);
+}
+
+void
+rig_set_key(struct rig *r, const char *secret, const char *old, const char *rules)
+{
+    const char *error;
+    access_keys_put(r->keys);
+    r->keys = access_keys_new(1);
+    struct access_key *key = &r->keys->keys[0];
+    *key = (struct access_key){
+        .id = "id",
+        .id_size = 2,
+        .secret_size = {(uint8_t)strlen(secret), (uint8_t)strlen(old)},
+        .until_ms = r->world.wall_ms + 60000};
+    memcpy(key->secret[0], secret, strlen(secret));
+    memcpy(key->secret[1], old, strlen(old));
+    enum status status = access_rules_parse(slice_from_text(rules), key, &error);
+    assert(status == ST_OK);
+}
+
+void
+rig_init(struct rig *r, bool needs_login)
+{
+    const struct amqp_options options = {needs_login, true,    RIG_IDLE_MS,
+                                         wall_ms_cb,  keys_cb, r};
+    struct queue_spec spec;
+    memset(r, 0, sizeof *r);
+    list_init(&r->logins);
+    world_init(&r->world, 1);
+    world_lead(&r->world);
+    world_spec(&spec, "demo");
+    world_create(&r->world, &spec);
+    world_commit(&r->world);
+    rig_set_key(r, "secret", "", "*:publish,consume");
+    sockets_open(&r->sockets, amqp_protocol(), &options);
+    r->calls = *r->sockets.stream.calls;
+    r->calls.log_in = log_in;
+    r->calls.log_out = log_out;
+    r->sockets.stream.calls = &r->calls;
+}
+
+static bool
+pass_to_broker(struct rig *r)
+{
+    struct mail *mail = r->sockets.turn.to_core.first;
+    bool has_any = mail != NULL;
+    r->sockets.turn.to_core = (struct mail_chain){NULL, NULL};
+    while (mail != NULL) {
+        struct parcel *parcel = CONTAINER_OF(mail, struct parcel, mail);
+        mail = mail->next;
+        assert(r->is_swept || travels_up(parcel));
+        broker_handle(r->world.b, parcel);
+    }
+    return has_any;
+}
+
+static bool
+pass_to_door(struct rig *r)
+{
+    struct mail_chain chain = {NULL, NULL};
+    struct parcel *parcel;
+    bool has_any = false;
+    while ((parcel = world_parcel(&r->world, &chain)) != NULL) {
+        if (parcel->kind <= PARCEL_REFUSED && parcel_client(parcel->conn) > 0) {
+            const struct request *request =
+                CONTAINER_OF(parcel, struct request, parcel);
+            stream_count_reply(&r->sockets.stream, request->charged_bytes,
+                               request->expected_bytes);
+        }
+        sockets_give(&r->sockets, parcel);
+        has_any = true;
+    }
+    return has_any;
+}
+
+static void
+report_progress(struct rig *r)
+{
+    LIST_FOREACH (node, &r->logins) {
+        struct login *login = CONTAINER_OF(node, struct login, in_conn);
+        if (login->reported_bytes == login->account.bytes_sent)
+            continue;
+        struct signal *signal =
+            world_signal(PARCEL_PROGRESS, login->account.parcel.conn);
+        signal->bytes_sent = login->reported_bytes = login->account.bytes_sent;
+        mail_chain_add(&r->sockets.turn.to_core, &signal->parcel.mail);
+    }
+}
+
+bool
+rig_turn(struct rig *r)
+{
+    struct stream *s = &r->sockets.stream;
+    size_t heard = r->heard.size;
+    bool has_passed = pass_to_broker(r);
+    has_passed = pass_to_door(r) || has_passed;
+    if (sockets_take(&r->sockets, slice_of(NULL, 0)) &&
+        (s->due_ms <= s->turn->now_ms || (s->wants_room && !r->is_deaf))) {
+        r->sockets.protocol->turn(s);
+        assert(s->due_ms > s->turn->now_ms || s->ending != ENDING_NONE);
+    }
+    if (!r->is_deaf)
+        sockets_read(&r->sockets, &r->heard);
+    report_progress(r);
+    return has_passed || r->heard.size > heard || s->turn->to_core.first != NULL;
+}
+
+void
+rig_run(struct rig *r)
+{
+    do {
+        world_tick(&r->world, 0);
+        world_commit(&r->world);
+    } while (rig_turn(r));
+}
+
+void
+rig_wait(struct rig *r, uint64_t ms)
+{
+    r->sockets.turn.now_ms += ms;
+    world_tick(&r->world, ms);
+}
+
+void
+rig_frame(struct rig *r, uint8_t type, uint16_t channel, struct slice body)
+{
+    struct bytes *rest = &r->sockets.rest;
+    bytes_put_u32be(rest, (uint32_t)(8 + body.size));
+    bytes_put_u8(rest, 2);
+    bytes_put_u8(rest, type);
+    bytes_put_u16be(rest, channel);
+    (void)sockets_take(&r->sockets, body);
+}
+
+void
+rig_publish(struct rig *r,
+            struct message_fields fields,
+            const struct publish_parts *parts)
+{
+    struct request *request = world_request(PARCEL_ADMIN, 1);
+    request->admin->command = ADMIN_ADDMSG;
+    request->admin->publish.fields = fields;
+    (void)!publish_set_parts(&request->admin->publish, parts);
+    (void)!broker_ask(r->world.b, slice_from_text("demo"), request);
+}
+
+void
+rig_disconnect(struct rig *r)
+{
+    r->sockets.stream.ending = ENDING_SILENT;
+    LIST_FOREACH_SAFE (node, &r->logins)
+        log_out(&r->sockets.stream, CONTAINER_OF(node, struct login, in_conn));
+    rig_run(r);
+}
+
+void
+rig_fini(struct rig *r)
+{
+    rig_disconnect(r);
+    assert(r->sockets.stream.unanswered_requests == 0 && "each request is answered");
+    assert(world_check(&r->world) == NULL);
+    LIST_FOREACH (node, &r->world.state->queues)
+        assert(CONTAINER_OF(node, struct queue, in_state)->line.count == 0);
+    sockets_close(&r->sockets);
+    world_fini(&r->world);
+    access_keys_put(r->keys);
+    bytes_fini(&r->heard);
+}

@@ -1,0 +1,96 @@
+/* Tests of protocol/content: AMQP's values, and its messages as other doors get them. */
+#include "protocol/content/content.h"
+
+#include "protocol/content/amqp_value.h"
+#include "tests/unit/protocol/amqp/notation.h"
+#include "tests/unit/protocol/amqp/talk.h"
+
+/* The type and the body, then the attributes as name, T, N or B for the type, value. */
+static const char *const messages[][2] = {
+    {"HEADER()", "1 "},
+    {"VALUE[40]", "1 "},
+    {"VALUE'a\"\n'", "1 a\\\"\\n"},
+    {"VALUE#a#", "1 a"},
+    {"VALUE<ab>", "2 YWI="},
+    {"DATA<a> DATA<> DATA<b>", "2 YWI="},
+    {"VALUE[5407]", "2 AFN3VAc= x-body-encodingTamqp"},
+    {"VALUE[a101ff]", "2 AFN3oQH/ x-body-encodingTamqp"},
+    {"APPLICATION_PROPERTIES{'e' <x> 'd' _ 'c' [54f9] 'b' yes 'a' 'text' '' 1 2 3}",
+     "1  aTtext bTtrue cN-7 eBx"},
+    {"APPLICATION_PROPERTIES{'a' 18446744073709551615 'b' [818000000000000000]}",
+     "1  aN18446744073709551615 bN-9223372036854775808"},
+    {"APPLICATION_PROPERTIES{'a' [723dcccccd] 'b' [823fd3333333333334] 'c' "
+     "[727f800000]}",
+     "1  aN0.1 bN0.30000000000000004 cTinf"},
+    {"APPLICATION_PROPERTIES{'a' [98000102030405060708090a0b0c0d0e0f] 'b' [45]}",
+     "1  aT00010203-0405-0607-0809-0a0b0c0d0e0f bBE"},
+    {"APPLICATION_PROPERTIES{'a' 1 'a' 1}", "1  aN1"},
+};
+
+START_TEST(every_body_and_property_has_a_form_for_other_doors)
+{
+    struct bytes b = {0};
+    struct content c;
+    notation_encode(messages[_i][0], &b);
+    struct blob *message = blob_copy(slice_of(b.data, b.size));
+    content_init(
+        &c, message,
+        &(struct message_fields){.type = BODY_AMQP, .body_size = message->size},
+        ATTRIBUTES_JSON);
+    bytes_clear(&b);
+    bytes_printf(&b, "%d ", c.type);
+    bytes_put_slice(&b, c.body);
+    for (size_t i = 0; i < c.attribute_count; i++) {
+        bytes_put_u8(&b, ' ');
+        bytes_put_slice(&b, c.attributes[i].name);
+        bytes_put(&b, &"TNB"[c.attributes[i].type], 1);
+        bytes_put_slice(&b, c.attributes[i].value);
+    }
+    bytes_put_u8(&b, 0);
+    ck_assert_str_eq((const char *)b.data, messages[_i][1]);
+    content_fini(&c);
+    blob_put(message);
+    bytes_fini(&b);
+}
+END_TEST
+
+START_TEST(no_part_of_a_value_is_one)
+{
+    struct bytes b = {0};
+    struct amqp_value v;
+    notation_encode("OPEN('a' {#b# 4294967296})", &b);
+    for (size_t size = 0; size <= b.size; size++) {
+        struct blob *part = blob_copy(slice_of(b.data, size));
+        struct slice rest = blob_slice(part);
+        ck_assert(amqp_read(&rest, &v) == (size == b.size));
+        blob_put(part);
+    }
+    bytes_fini(&b);
+}
+END_TEST
+
+START_TEST(a_million_descriptors_need_no_stack)
+{
+    struct bytes b = {0};
+    struct amqp_value v;
+    for (int i = 0; i < 1000000; i++)
+        bytes_put(&b, "\0\x44", 2);
+    bytes_put_u8(&b, 0x40);
+    struct slice rest = slice_of(b.data, b.size);
+    ck_assert(amqp_read(&rest, &v) && v.type == AMQP_OTHER && rest.size == 0);
+    bytes_fini(&b);
+}
+END_TEST
+
+Suite *
+suite_content(void)
+{
+    Suite *suite = suite_create("content");
+    TCase *tc = tcase_create("content");
+    tcase_add_loop_test(tc, every_body_and_property_has_a_form_for_other_doors, 0,
+                        sizeof messages / sizeof messages[0]);
+    tcase_add_test(tc, no_part_of_a_value_is_one);
+    tcase_add_test(tc, a_million_descriptors_need_no_stack);
+    suite_add_tcase(suite, tc);
+    return suite;
+}

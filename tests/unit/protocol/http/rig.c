@@ -1,0 +1,158 @@
+#include "tests/unit/protocol/http/rig.h"
+
+static bool
+has_begin(struct slice s, const char *text)
+{
+    size_t size = strlen(text);
+    return s.size >= size && memcmp(s.data, text, size) == 0;
+}
+
+static bool
+is_for(const struct http_request *r)
+{
+    return !has_begin(r->path, "/none");
+}
+
+static struct call *
+ask(struct http_exchange *x)
+{
+    const struct http_request *r = x->request;
+    ck_assert_ptr_nonnull(x->tools);
+    if (has_begin(r->path, "/call")) {
+        bytes_put_slice(&x->notes, r->body);
+        bool is_peek = has_begin(r->path, "/call/peek");
+        return call_new(is_peek ? CALL_PEEK : CALL_DELETE, x->conn, slice_of("q", 1),
+                        1);
+    }
+    x->response.status = 200;
+    bytes_put_text(&x->response.headers, "X-Door: yes\r\n");
+    bytes_put_slice(&x->response.body, r->method);
+    bytes_put_u8(&x->response.body, ' ');
+    bytes_put_slice(&x->response.body, r->target);
+    bytes_put_u8(&x->response.body, ' ');
+    bytes_put_slice(&x->response.body, r->body);
+    return NULL;
+}
+
+static void
+answer(struct http_exchange *x, struct call *call)
+{
+    ck_assert_ptr_null(x->request);
+    x->response.status = call->code == 0 ? 204 : 200;
+    bytes_put(&x->response.body, x->notes.data, x->notes.size);
+    bytes_put_u8(&x->response.body, ' ');
+    bytes_put_decimal(&x->response.body, call->code);
+}
+
+static void
+refuse(struct http_exchange *x)
+{
+    bytes_put_text(&x->response.body, "no ");
+    bytes_put_decimal(&x->response.body, x->response.status);
+}
+
+static void *
+tools_new(void)
+{
+    return mem_alloc(1);
+}
+
+const struct http_door rig_door = {.name = "made-up",
+                                   .tools_new = tools_new,
+                                   .tools_free = mem_free,
+                                   .is_for = is_for,
+                                   .ask = ask,
+                                   .answer = answer,
+                                   .refuse = refuse};
+static const struct http_door *const doors[] = {&rig_door};
+
+void
+rig_init(struct rig *r)
+{
+    *r = (struct rig){0};
+    http_site_init(&r->site, doors, 1, NULL, 7);
+    r->io = (struct http_io){.now_ms = 1000,
+                             .wall_ms = 784111777000,
+                             .out = &r->out,
+                             .to_core = &r->to_core};
+    r->conn = http_conn_new(&r->site, 42, false, r->io.now_ms);
+    ck_assert_ptr_nonnull(r->conn);
+}
+
+void
+rig_fini(struct rig *r)
+{
+    if (r->conn != NULL)
+        http_conn_close(r->conn, &r->io);
+    parcel_chain_free(&r->to_core);
+    bytes_fini(&r->out);
+    bytes_fini(&r->input);
+    ck_assert_uint_eq(r->site.asked_bytes, 0);
+    http_site_fini(&r->site);
+}
+
+void
+rig_send(struct rig *r, struct slice data)
+{
+    /* A copy of its own, so that the sanitizer sees a read behind its end. */
+    size_t size = r->input.size + data.size;
+    uint8_t *copy = mem_alloc(size);
+    if (r->input.size > 0)
+        memcpy(copy, r->input.data, r->input.size);
+    if (data.size > 0)
+        memcpy(copy + r->input.size, data.data, data.size);
+    size_t used = http_conn_take(r->conn, slice_of(copy, size), &r->io);
+    ck_assert_uint_le(used, size);
+    bytes_clear(&r->input);
+    bytes_put(&r->input, copy + used, size - used);
+    mem_free(copy);
+}
+
+void
+rig_send_text(struct rig *r, const char *text)
+{
+    rig_send(r, slice_from_text(text));
+}
+
+const char *
+rig_written(struct rig *r)
+{
+    static const char date[] = "Date: Sun, 06 Nov 1994 08:49:37 GMT\r\n";
+    char *text = (char *)(uintptr_t)text_of(&r->out);
+    char *at;
+    while ((at = strstr(text, date)) != NULL)
+        memmove(at, at + sizeof date - 1, strlen(at + sizeof date - 1) + 1);
+    bytes_clear(&r->out);
+    return text;
+}
+
+struct call *
+rig_take_call(struct rig *r)
+{
+    struct mail *mail = r->to_core.first;
+    if (mail == NULL)
+        return NULL;
+    r->to_core.first = mail->next;
+    if (mail->next == NULL)
+        r->to_core.last = NULL;
+    struct parcel *parcel = (struct parcel *)(void *)mail;
+    ck_assert_int_eq(parcel->kind, PARCEL_CALL);
+    ck_assert_uint_eq(parcel->conn, 42);
+    return (struct call *)(void *)parcel;
+}
+
+void
+rig_answer(struct rig *r, struct call *call, uint16_t code)
+{
+    call->code = code;
+    http_conn_deliver(r->conn, &call->parcel, &r->io);
+    rig_send(r, slice_of(NULL, 0));
+}
+
+void
+rig_wait(struct rig *r, uint64_t ms)
+{
+    r->io.now_ms += ms;
+    rig_send(r, slice_of(NULL, 0));
+    http_conn_turn(r->conn, true, &r->io);
+}

@@ -1,0 +1,224 @@
+/* Tests of protocol/http/server: what is refused, and how it is told. */
+#include "protocol/http/request.h"
+
+#include "tests/unit/protocol/http/rig.h"
+
+#define HOST "Host: localhost\r\n"
+
+/* The status that a request ends its connection with; 0: it does not. */
+static int
+status_of(struct slice request, bool *ret_is_doors)
+{
+    struct rig r;
+    rig_init(&r);
+    rig_send(&r, request);
+    const char *text = rig_written(&r);
+    int status = 0;
+    if (strstr(text, "\r\nConnection: close\r\n") != NULL)
+        status = (int)strtol(text + strlen("HTTP/1.1 "), NULL, 10);
+    *ret_is_doors = strstr(text, "\r\n\r\nno ") != NULL;
+    ck_assert_ptr_null(rig_take_call(&r));
+    rig_fini(&r);
+    return status;
+}
+
+static const struct {
+    int status;
+    bool is_doors;
+    const char *request;
+} refused[] = {
+    /* no HTTP */
+    {400, false, "\x16\x03\x01\x02"},
+    {400, false, "GET / HTTP/1.1\n"},
+    {400, false, "GET  / HTTP/1.1\r\n" HOST "\r\n"},
+    {400, false, "GET / HTTP/1.1 \r\n" HOST "\r\n"},
+    {400, false, "GET /a\rb HTTP/1.1\r\n" HOST "\r\n"},
+    {400, false, "GET /\xc5\xbe HTTP/1.1\r\n" HOST "\r\n"},
+    {400, false, "GET /#a HTTP/1.1\r\n" HOST "\r\n"},
+    {400, false, "GET a HTTP/1.1\r\n" HOST "\r\n"},
+    {400, false, "GET http://a HTTP/1.1\r\n" HOST "\r\n"},
+    {400, false, "GET /\r\n" HOST "\r\n"},
+    {400, false, "GET / http/1.1\r\n" HOST "\r\n"},
+    {505, false, "GET / HTTP/2.0\r\n" HOST "\r\n"},
+    {505, false, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"},
+    /* headers */
+    {400, false, "GET / HTTP/1.1\r\n\r\n"},
+    {400, false, "GET / HTTP/1.1\r\n" HOST HOST "\r\n"},
+    {400, false, "GET / HTTP/1.1\r\nHost: a b\r\n\r\n"},
+    {400, false, "GET / HTTP/1.1\r\nHost: a<b>\r\n\r\n"},
+    {400, false, "GET / HTTP/1.1\r\nHost : a\r\n\r\n"},
+    {400, false, "GET / HTTP/1.1\r\n" HOST " folded: a\r\n\r\n"},
+    {400, false, "GET / HTTP/1.1\r\n" HOST "A: b\rC: d\r\n\r\n"},
+    {400, false, "GET / HTTP/1.1\r\n" HOST "A\r\n\r\n"},
+    /* two readers, two lengths */
+    {400, false,
+     "POST / HTTP/1.1\r\n" HOST "Content-Length: 1\r\nContent-Length: 1\r\n\r\nx"},
+    {400, false, "POST / HTTP/1.1\r\n" HOST "Content-Length: 1, 1\r\n\r\nx"},
+    {400, false, "POST / HTTP/1.1\r\n" HOST "Content-Length: +1\r\n\r\nx"},
+    {400, false, "POST / HTTP/1.1\r\n" HOST "Content-Length: -1\r\n\r\nx"},
+    {400, false, "POST / HTTP/1.1\r\n" HOST "Content-Length: 0x1\r\n\r\nx"},
+    {400, false, "POST / HTTP/1.1\r\n" HOST "Content-Length:\r\n\r\nx"},
+    {400, false,
+     "POST / HTTP/1.1\r\n" HOST "Content-Length: 18446744073709551617\r\n\r\nx"},
+    {400, false,
+     "POST / HTTP/1.1\r\n" HOST
+     "Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n"},
+    {400, false,
+     "POST / HTTP/1.1\r\n" HOST
+     "Transfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n"},
+    {400, false, "POST / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n"},
+    {501, true, "POST / HTTP/1.1\r\n" HOST "Transfer-Encoding: gzip, chunked\r\n\r\n"},
+    {501, true, "POST / HTTP/1.1\r\n" HOST "Transfer-Encoding: identity\r\n\r\n"},
+    {400, false, "POST / HTTP/1.1\r\n" HOST "Transfer-Encoding: \vchunked\r\n\r\n"},
+    {400, true, "POST / HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n1 \r\nx"},
+    /* understood, and not wanted */
+    {501, true, "PATCH / HTTP/1.1\r\n" HOST "\r\n"},
+    {501, true, "get / HTTP/1.1\r\n" HOST "\r\n"},
+    {501, false, "PATCH /none HTTP/1.1\r\n" HOST "\r\n"},
+    {411, true, "POST / HTTP/1.0\r\n\r\n"},
+    {417, true, "POST / HTTP/1.1\r\n" HOST "Expect: money\r\n\r\n"},
+    {413, true, "POST / HTTP/1.1\r\n" HOST "Content-Length: 7340033\r\n\r\n"},
+    {413, true,
+     "POST / HTTP/1.1\r\n" HOST
+     "Expect: 100-continue\r\nContent-Length: 999999999\r\n\r\n"},
+};
+
+START_TEST(a_refused_request_ends_the_connection_with_its_reason)
+{
+    for (size_t i = 0; i < COUNT_OF(refused); i++) {
+        bool is_doors;
+        int status = status_of(slice_from_text(refused[i].request), &is_doors);
+        ck_assert_msg(status == refused[i].status && is_doors == refused[i].is_doors,
+                      "%d%s for \"%s\"", status, is_doors ? " by the door" : "",
+                      refused[i].request);
+    }
+    bool is_doors;
+    ck_assert_int_eq(
+        status_of(LITERAL("GET / HTTP/1.1\r\n" HOST "A: \0\r\n\r\n"), &is_doors), 400);
+}
+END_TEST
+
+START_TEST(only_headers_that_were_read_are_shown)
+{
+    static struct http_request request;
+    struct http_framing framing;
+    memset(&request, 0xff, sizeof request);
+    ck_assert_uint_eq(http_request_read(LITERAL("GET / HTTP/1.1\r\n" HOST "A\r\n"),
+                                        &request, &framing),
+                      400);
+    ck_assert_uint_eq(request.header_count, 1);
+}
+END_TEST
+
+START_TEST(what_stands_behind_a_refused_request_is_not_read)
+{
+    struct rig r;
+    rig_init(&r);
+    rig_send_text(&r, "POST / HTTP/1.1\r\n" HOST "Content-Length: 5\r\n"
+                      "Transfer-Encoding: chunked\r\n\r\n0\r\n\r\n"
+                      "GET /call HTTP/1.1\r\n" HOST "\r\n");
+    ck_assert_str_eq(rig_written(&r),
+                     "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\n"
+                     "Connection: close\r\nContent-Length: 12\r\n\r\nBad Request\n");
+    rig_send_text(&r, "GET /call HTTP/1.1\r\n" HOST "\r\n");
+    ck_assert_str_eq(rig_written(&r), "");
+    ck_assert_ptr_null(rig_take_call(&r));
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(nobodys_request_is_not_found)
+{
+    struct rig r;
+    rig_init(&r);
+    rig_send_text(&r, "GET /none HTTP/1.1\r\n" HOST "\r\n");
+    ck_assert_str_eq(rig_written(&r),
+                     "HTTP/1.1 404 Not Found\r\nContent-Type: text/plain\r\n"
+                     "Content-Length: 10\r\n\r\nNot Found\n");
+    rig_fini(&r);
+}
+END_TEST
+
+/* begin, then count times more, then end. */
+static int
+status_of_long(const char *begin, const char *more, size_t count, const char *end)
+{
+    struct bytes text = {0};
+    char *middle = repeat(more, count);
+    bytes_put_text(&text, begin);
+    bytes_put_text(&text, middle);
+    bytes_put_text(&text, end);
+    bool is_doors;
+    int status = status_of(slice_of(text.data, text.size), &is_doors);
+    mem_free(middle);
+    bytes_fini(&text);
+    return status;
+}
+
+START_TEST(heads_have_their_limits)
+{
+    ck_assert_int_eq(status_of_long("GET /", "a", 8000, " HTTP/1.1\r\n" HOST "\r\n"),
+                     0);
+    ck_assert_int_eq(status_of_long("GET /", "a", 9000, " HTTP/1.1\r\n" HOST "\r\n"),
+                     414);
+    ck_assert_int_eq(
+        status_of_long("GET / HTTP/1.1\r\n" HOST "A: ", "a", 9000, "\r\n\r\n"), 431);
+    ck_assert_int_eq(status_of_long("GET / HTTP/1.1\r\n" HOST, "A: b\r\n", 63, "\r\n"),
+                     0);
+    ck_assert_int_eq(status_of_long("GET / HTTP/1.1\r\n" HOST, "A: b\r\n", 64, "\r\n"),
+                     431);
+}
+END_TEST
+
+START_TEST(a_body_in_chunks_is_bounded_like_others)
+{
+    struct rig r;
+    rig_init(&r);
+    char *mib = repeat("x", 1 << 20);
+    rig_send_text(&r, "PUT /a HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n");
+    for (unsigned i = 0; i < LIMIT_HTTP_BODY_BYTES >> 20; i++) {
+        rig_send_text(&r, "100000\r\n");
+        rig_send_text(&r, mib);
+        rig_send_text(&r, "\r\n");
+    }
+    ck_assert_str_eq(rig_written(&r), "");
+    rig_send_text(&r, "1\r\nx\r\n");
+    ck_assert_ptr_nonnull(strstr(rig_written(&r), "\r\n\r\nno 413"));
+    mem_free(mib);
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(a_crowd_of_long_bodies_leaves_room_for_small_ones)
+{
+    struct rig r;
+    rig_init(&r);
+    r.site.asked_bytes = LIMIT_HTTP_ASKED_BYTES; /* others' */
+    char *most = repeat("x", 99999);
+    rig_send_text(&r, "PUT /a HTTP/1.1\r\n" HOST "Content-Length: 5\r\n\r\n12");
+    rig_send_text(&r, "345");
+    ck_assert_ptr_nonnull(strstr(rig_written(&r), "PUT /a 12345"));
+    rig_send_text(&r, "PUT /a HTTP/1.1\r\n" HOST "Content-Length: 99999\r\n\r\n");
+    rig_send_text(&r, most);
+    ck_assert_ptr_nonnull(strstr(rig_written(&r), "\r\n\r\nno 503"));
+    ck_assert_uint_eq(r.site.asked_bytes, LIMIT_HTTP_ASKED_BYTES);
+    r.site.asked_bytes = 0;
+    mem_free(most);
+    rig_fini(&r);
+}
+END_TEST
+
+Suite *
+suite_refusals(void)
+{
+    const TTest *const tests[] = {
+        a_refused_request_ends_the_connection_with_its_reason,
+        only_headers_that_were_read_are_shown,
+        what_stands_behind_a_refused_request_is_not_read,
+        nobodys_request_is_not_found,
+        heads_have_their_limits,
+        a_body_in_chunks_is_bounded_like_others,
+        a_crowd_of_long_bodies_leaves_room_for_small_ones,
+    };
+    return suite_of("refusals", tests, COUNT_OF(tests));
+}

@@ -1,0 +1,260 @@
+/* Tests of protocol/http/server: what is answered, and in which order. */
+#include "tests/unit/protocol/http/rig.h"
+
+#define HOST "Host: localhost:9493\r\n"
+#define OK(length, body)                                                               \
+    "HTTP/1.1 200 OK\r\nX-Door: yes\r\nContent-Length: " length "\r\n\r\n" body
+#define ANSWERED(length, body)                                                         \
+    "HTTP/1.1 200 OK\r\nContent-Length: " length "\r\n\r\n" body
+
+static const char mixed[] =
+    "GET /a?b HTTP/1.1\r\n" HOST "\r\n"
+    "\r\nPOST /c HTTP/1.1\r\n" HOST "Content-Length: 3\r\n\r\nxyz"
+    "PUT /d HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n"
+    "2\r\nxy\r\n1;e\r\nz\r\n0\r\nA: b\r\n\r\n"
+    "POST http://localhost/e?f HTTP/1.1\r\n" HOST "content-length:0\r\n\r\n";
+#define MIXED_ANSWERS                                                                  \
+    OK("9", "GET /a?b ")                                                               \
+    OK("11", "POST /c xyz")                                                            \
+    OK("10", "PUT /d xyz") OK("26", "POST http://localhost/e?f ")
+
+START_TEST(requests_are_answered_in_order_however_their_bytes_come)
+{
+    for (size_t piece = 1; piece <= sizeof mixed; piece++) {
+        struct rig r;
+        rig_init(&r);
+        for (size_t at = 0; at < sizeof mixed - 1; at += piece) {
+            size_t left = sizeof mixed - 1 - at;
+            rig_send(&r, slice_of(mixed + at, left < piece ? left : piece));
+        }
+        ck_assert_str_eq(rig_written(&r), MIXED_ANSWERS);
+        ck_assert(!http_conn_is_over(r.conn));
+        rig_fini(&r);
+    }
+}
+END_TEST
+
+START_TEST(a_request_behind_a_waiting_one_waits_too)
+{
+    struct rig r;
+    rig_init(&r);
+    rig_send_text(&r, "POST /call HTTP/1.1\r\n" HOST "Content-Length: 2\r\n\r\nhi"
+                      "GET /next HTTP/1.1\r\n" HOST "\r\n");
+    ck_assert_str_eq(rig_written(&r), "");
+    struct call *call = rig_take_call(&r);
+    ck_assert_ptr_nonnull(call);
+    ck_assert_ptr_null(rig_take_call(&r));
+    ck_assert(http_conn_is_waiting(r.conn));
+    ck_assert_uint_eq(http_conn_deadline(r.conn), UINT64_MAX);
+    rig_answer(&r, call, 301);
+    ck_assert_str_eq(rig_written(&r), ANSWERED("6", "hi 301") OK("10", "GET /next "));
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(nothing_is_begun_while_much_is_unsent)
+{
+    struct rig r;
+    rig_init(&r);
+    r.io.unsent = LIMIT_HTTP_UNSENT_BYTES + 1;
+    rig_send_text(&r, "GET /a HTTP/1.1\r\n" HOST "\r\n");
+    ck_assert_str_eq(rig_written(&r), "");
+    r.io.unsent = 0;
+    rig_wait(&r, 0);
+    ck_assert_str_eq(rig_written(&r), OK("7", "GET /a "));
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(the_core_forgets_a_call_whose_client_hangs_up)
+{
+    struct rig r;
+    rig_init(&r);
+    rig_send_text(&r, "GET /call HTTP/1.1\r\n" HOST "\r\nGET /");
+    struct call *call = rig_take_call(&r);
+    http_conn_close(r.conn, &r.io);
+    r.conn = NULL;
+    struct parcel *closed = (struct parcel *)(void *)r.to_core.first;
+    ck_assert_ptr_nonnull(closed);
+    ck_assert_int_eq(closed->kind, PARCEL_CLOSED);
+    ck_assert_uint_eq(closed->conn, 42);
+    ck_assert_ptr_null(closed->mail.next);
+    parcel_free(&call->parcel);
+    rig_fini(&r);
+}
+END_TEST
+
+/* As when the node stops: a poll that nobody forgets would lease messages to nobody. */
+START_TEST(the_core_forgets_a_call_whose_client_was_told_an_end)
+{
+    struct rig r;
+    rig_init(&r);
+    rig_send_text(&r, "GET /call HTTP/1.1\r\n" HOST "\r\n");
+    struct call *call = rig_take_call(&r);
+    http_conn_end(r.conn, 503, &r.io);
+    http_conn_close(r.conn, &r.io);
+    r.conn = NULL;
+    struct parcel *closed = (struct parcel *)(void *)r.to_core.first;
+    ck_assert_ptr_nonnull(closed);
+    ck_assert_int_eq(closed->kind, PARCEL_CLOSED);
+    parcel_free(&call->parcel);
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(a_new_core_ends_a_waiting_request_with_an_error)
+{
+    struct rig r;
+    rig_init(&r);
+    rig_send_text(&r, "GET /call HTTP/1.1\r\n" HOST "\r\n");
+    parcel_free(&rig_take_call(&r)->parcel);
+    struct parcel *close = mem_calloc(1, sizeof *close);
+    close->kind = PARCEL_CLOSE;
+    http_conn_deliver(r.conn, close, &r.io);
+    ck_assert_str_eq(rig_written(&r), "HTTP/1.1 503 Service Unavailable\r\n"
+                                      "Connection: close\r\nContent-Length: 6\r\n\r\n"
+                                      "no 503");
+    ck_assert(http_conn_is_over(r.conn));
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(a_client_can_wait_for_leave_to_send_its_body)
+{
+    struct rig r;
+    rig_init(&r);
+    rig_send_text(&r, "PUT /a HTTP/1.1\r\n" HOST
+                      "Expect: 100-Continue\r\nContent-Length: 2\r\n\r\n");
+    ck_assert_str_eq(rig_written(&r), "HTTP/1.1 100 Continue\r\n\r\n");
+    rig_send_text(&r, "xy");
+    ck_assert_str_eq(rig_written(&r), OK("9", "PUT /a xy"));
+    rig_send_text(&r, "PUT /a HTTP/1.1\r\n" HOST
+                      "Expect: 100-continue\r\nContent-Length: 2\r\n\r\nxy");
+    ck_assert_str_eq(rig_written(&r), OK("9", "PUT /a xy"));
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(the_connection_is_kept_as_the_client_wishes)
+{
+    static const struct {
+        const char *request;
+        const char *header;
+        bool is_over;
+    } cases[] = {
+        {"GET / HTTP/1.1\r\n" HOST "\r\n", "", false},
+        {"GET / HTTP/1.1\r\n" HOST "Connection: x, Close\r\n\r\n",
+         "Connection: close\r\n", true},
+        {"GET / HTTP/1.0\r\n\r\n", "Connection: close\r\n", true},
+        {"GET / HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n",
+         "Connection: keep-alive\r\n", false},
+    };
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        struct rig r;
+        rig_init(&r);
+        rig_send_text(&r, cases[i].request);
+        char wanted[200];
+        snprintf(wanted, sizeof wanted,
+                 "HTTP/1.1 200 OK\r\nX-Door: yes\r\n%sContent-Length: 6\r\n\r\nGET / ",
+                 cases[i].header);
+        ck_assert_str_eq(rig_written(&r), wanted);
+        ck_assert(http_conn_is_over(r.conn) == cases[i].is_over);
+        rig_fini(&r);
+    }
+}
+END_TEST
+
+START_TEST(head_and_options_never_reach_a_door)
+{
+    struct rig r;
+    rig_init(&r);
+    rig_send_text(&r, "HEAD / HTTP/1.1\r\n" HOST "\r\n");
+    ck_assert_str_eq(rig_written(&r), "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\n"
+                                      "Content-Length: 3\r\n\r\n");
+    rig_send_text(&r, "HEAD /call HTTP/1.1\r\n" HOST "\r\n");
+    ck_assert_str_eq(rig_written(&r),
+                     "HTTP/1.1 405 Method Not Allowed\r\nContent-Type: text/plain\r\n"
+                     "Allow: GET, HEAD, POST, PUT, DELETE, OPTIONS\r\n"
+                     "Content-Length: 19\r\n\r\n");
+    rig_send_text(&r, "OPTIONS * HTTP/1.1\r\n" HOST "Origin: https://a\r\n"
+                      "Access-Control-Request-Headers: authorization\r\n\r\n");
+    ck_assert_str_eq(rig_written(&r),
+                     "HTTP/1.1 204 No Content\r\n"
+                     "Allow: GET, HEAD, POST, PUT, DELETE, OPTIONS\r\n\r\n");
+    ck_assert_ptr_null(rig_take_call(&r));
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(pages_of_other_origins_can_be_let_in)
+{
+    struct rig r;
+    rig_init(&r);
+    r.site.cors_origin = "https://a";
+    rig_send_text(&r, "OPTIONS /call HTTP/1.1\r\n" HOST "Origin: https://a\r\n"
+                      "Access-Control-Request-Headers: authorization, x-amz-date\r\n"
+                      "\r\n");
+    ck_assert_str_eq(
+        rig_written(&r),
+        "HTTP/1.1 204 No Content\r\n"
+        "Allow: GET, HEAD, POST, PUT, DELETE, OPTIONS\r\n"
+        "Access-Control-Allow-Methods: GET, HEAD, POST, PUT, DELETE, OPTIONS\r\n"
+        "Access-Control-Max-Age: 600\r\n"
+        "Access-Control-Allow-Headers: authorization, x-amz-date\r\n"
+        "Access-Control-Allow-Origin: https://a\r\n"
+        "Access-Control-Expose-Headers: *\r\n\r\n");
+    rig_send_text(&r, "GET / HTTP/1.1\r\n" HOST "\r\n");
+    ck_assert_ptr_nonnull(
+        strstr(rig_written(&r), "Access-Control-Allow-Origin: https://a\r\n"));
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(deadlines_are_named_and_kept)
+{
+    struct rig r;
+    rig_init(&r);
+    uint64_t begin = r.io.now_ms;
+    ck_assert_uint_eq(http_conn_deadline(r.conn), begin + LIMIT_HTTP_IDLE_MS);
+    rig_wait(&r, 5);
+    rig_send_text(&r, "POST /a HTTP/1.1\r\n");
+    ck_assert_uint_eq(http_conn_deadline(r.conn), begin + 5 + LIMIT_HTTP_HEAD_MS);
+    rig_wait(&r, 5);
+    rig_send_text(&r, HOST "Content-Length: 9\r\n\r\nabc");
+    ck_assert_uint_eq(http_conn_deadline(r.conn), begin + 5 + LIMIT_HTTP_REQUEST_MS);
+    rig_wait(&r, LIMIT_HTTP_REQUEST_MS - 6);
+    ck_assert_str_eq(rig_written(&r), "");
+    rig_wait(&r, 1);
+    ck_assert_str_eq(rig_written(&r), "HTTP/1.1 408 Request Timeout\r\n"
+                                      "Connection: close\r\nContent-Length: 6\r\n\r\n"
+                                      "no 408");
+    ck_assert(http_conn_is_over(r.conn));
+    rig_send_text(&r, "defghi"); /* goes nowhere */
+    ck_assert_str_eq(rig_written(&r), "");
+    rig_fini(&r);
+    rig_init(&r);
+    rig_wait(&r, LIMIT_HTTP_IDLE_MS);
+    ck_assert(http_conn_is_over(r.conn));
+    ck_assert_str_eq(rig_written(&r), "");
+    rig_fini(&r);
+}
+END_TEST
+
+Suite *
+suite_server(void)
+{
+    const TTest *const tests[] = {
+        requests_are_answered_in_order_however_their_bytes_come,
+        a_request_behind_a_waiting_one_waits_too,
+        nothing_is_begun_while_much_is_unsent,
+        the_core_forgets_a_call_whose_client_hangs_up,
+        the_core_forgets_a_call_whose_client_was_told_an_end,
+        a_new_core_ends_a_waiting_request_with_an_error,
+        a_client_can_wait_for_leave_to_send_its_body,
+        the_connection_is_kept_as_the_client_wishes,
+        head_and_options_never_reach_a_door,
+        pages_of_other_origins_can_be_let_in,
+        deadlines_are_named_and_kept,
+    };
+    return suite_of("server", tests, COUNT_OF(tests));
+}

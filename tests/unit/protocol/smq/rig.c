@@ -1,0 +1,206 @@
+#include "tests/unit/protocol/smq/rig.h"
+
+#include "base/text.h"
+#include "tests/unit/gateway/travel.h"
+
+#include <openssl/evp.h>
+#include <openssl/hmac.h>
+
+#define XML_LINE  "<?xml version=\"1.0\" encoding=\"utf-8\"?>\n"
+#define NAMESPACE " xmlns=\"http://mns.aliyuncs.com/doc/v1\""
+
+static void
+set_key(struct access_key *key, const char *id, const char *secret, const char *rules)
+{
+    const char *error;
+    key->id_size = (uint8_t)strlen(id);
+    memcpy(key->id, id, key->id_size);
+    key->secret_size[0] = (uint8_t)strlen(secret);
+    memcpy(key->secret[0], secret, key->secret_size[0]);
+    ck_assert_int_eq(access_rules_parse(slice_from_text(rules), key, &error), ST_OK);
+}
+
+void
+rig_init(struct rig *r)
+{
+    static const struct http_door *const doors[] = {&http_door_smq};
+    *r = (struct rig){.key = "id1", .secret = "secret1"};
+    r->keys = access_keys_new(2);
+    set_key(&r->keys->keys[0], "reader", "other", "*:inspect mine*:consume");
+    set_key(&r->keys->keys[1], "id1", "secret1",
+            "*:publish,consume,inspect,manage,admin");
+    r->keys->keys[0].secret_size[1] = 7;
+    memcpy(r->keys->keys[0].secret[1], "secret2", 7);
+    r->keys->keys[0].until_ms = RIG_MS + 1000;
+    access_keys_sort(r->keys);
+    http_site_init(&r->site, doors, 1, NULL, 1);
+    r->io = (struct http_io){.now_ms = 1,
+                             .wall_ms = RIG_MS,
+                             .keys = r->keys,
+                             .out = &r->out,
+                             .to_core = &r->to_core};
+    r->conn = http_conn_new(&r->site, 42, false, r->io.now_ms);
+    ck_assert_ptr_nonnull(r->conn);
+}
+
+void
+rig_fini(struct rig *r)
+{
+    http_conn_close(r->conn, &r->io);
+    parcel_chain_free(&r->to_core);
+    http_site_fini(&r->site);
+    access_keys_put(r->keys);
+    bytes_fini(&r->out);
+}
+
+void
+rig_send(struct rig *r, const char *request)
+{
+    bytes_clear(&r->out);
+    ck_assert_uint_eq(http_conn_take(r->conn, slice_from_text(request), &r->io),
+                      strlen(request));
+}
+
+struct call *
+rig_take_call(struct rig *r)
+{
+    struct parcel *parcel = (struct parcel *)(void *)r->to_core.first;
+    if (parcel == NULL)
+        return NULL;
+    ck_assert_int_eq(parcel->kind, PARCEL_CALL);
+    ck_assert_uint_eq(parcel->conn, 42);
+    ck_assert_ptr_null(parcel->mail.next);
+    ck_assert(r->is_swept || travels_up(parcel));
+    r->to_core = (struct mail_chain){NULL, NULL};
+    return (struct call *)(void *)parcel;
+}
+
+struct call *
+rig_ask(struct rig *r, const char *first, const char *headers, const char *body)
+{
+    char method[16];
+    char target[2000];
+    char text[3000];
+    uint8_t hash[EVP_MAX_MD_SIZE];
+    uint8_t signature[64] = {0};
+    unsigned size = 0;
+    ck_assert_int_eq(sscanf(first, "%15s %1999s", method, target), 2);
+    /* headers that are signed stand in the order in which they are signed */
+    int length = snprintf(text, sizeof text, "%s\n\n\n%s\n", method, RIG_DATE);
+    for (const char *at = headers; *at != 0; at = strchr(at, '\n') + 1)
+        if (strncmp(at, "x-mns-", 6) == 0)
+            length += snprintf(text + length, sizeof text - (size_t)length,
+                               "%.*s:%.*s\n", (int)strcspn(at, ":"), at,
+                               (int)strcspn(at, "\r") - (int)strcspn(at, ":") - 2,
+                               strchr(at, ':') + 2);
+    snprintf(text + length, sizeof text - (size_t)length, "%s", target);
+    HMAC(EVP_sha1(), r->secret, (int)strlen(r->secret), (const uint8_t *)text,
+         strlen(text), hash, &size);
+    base64_encode(slice_of(hash, size), signature);
+    struct bytes request = {0};
+    bytes_printf(&request,
+                 "%s HTTP/1.1\r\nHost: localhost:8100\r\nDate: %s\r\n"
+                 "Authorization: MNS %s:%s\r\n%sContent-Length: %zu\r\n\r\n",
+                 first, RIG_DATE, r->key, (const char *)signature, headers,
+                 strlen(body));
+    bytes_put_text(&request, body);
+    rig_send(r, text_of(&request));
+    bytes_fini(&request);
+    return rig_take_call(r);
+}
+
+void
+rig_answer(struct rig *r, struct call *call)
+{
+    bytes_clear(&r->out);
+    http_conn_deliver(r->conn, &call->parcel, &r->io);
+}
+
+unsigned
+rig_status(struct rig *r)
+{
+    return (unsigned)strtoul(text_of(&r->out) + strlen("HTTP/1.1 "), NULL, 10);
+}
+
+const char *
+rig_head(struct rig *r)
+{
+    return text_of(&r->out);
+}
+
+const char *
+rig_body(struct rig *r)
+{
+    char *body = strstr((char *)(uintptr_t)text_of(&r->out), "\r\n\r\n");
+    ck_assert_ptr_nonnull(body);
+    body += 4;
+    if (strncmp(body, XML_LINE, strlen(XML_LINE)) == 0) {
+        body += strlen(XML_LINE);
+        char *space = strstr(body, NAMESPACE);
+        if (space != NULL) /* it was taken out already */
+            memmove(space, space + strlen(NAMESPACE),
+                    strlen(space + strlen(NAMESPACE)) + 1);
+    }
+    return body;
+}
+
+const char *
+rig_error(struct rig *r, const char *first, const char *headers, const char *body)
+{
+    static char text[100];
+    struct call *call = rig_ask(r, first, headers, body);
+    if (call != NULL) { /* a wrong argument: the queue is there */
+        ck_assert_int_eq(call->verb, CALL_QUEUE_GET);
+        rig_answer(r, call);
+    }
+    const char *code = strstr(rig_body(r), "<Code>");
+    ck_assert_ptr_nonnull(code);
+    snprintf(text, sizeof text, "%u %.*s", rig_status(r), (int)strcspn(code + 6, "<"),
+             code + 6);
+    return text;
+}
+
+static void
+describe_entries(const struct call *call, struct bytes *out)
+{
+    for (unsigned i = 0; i < call->entries; i++) {
+        if (call->verb == CALL_SEND) {
+            const struct call_send *s = &call->send[i];
+            bytes_printf(out, " \"%.*s\"", (int)s->publish.body->size,
+                         (const char *)s->publish.body->data);
+            if (s->has_delay)
+                bytes_printf(out, " delay %u", s->publish.fields.delay_secs);
+            if (s->priority != 0)
+                bytes_printf(out, " priority %u", s->priority);
+        }
+        if (call->verb == CALL_DELETE || call->verb == CALL_EXTEND)
+            bytes_printf(out, " %02x-%u", call->handles[i].id.b[15],
+                         call->handles[i].lease);
+        if (call->verb == CALL_EXTEND)
+            bytes_printf(out, " for %u", call->handle_secs[i]);
+    }
+}
+
+const char *
+rig_describe(const struct call *call)
+{
+    static const char *const verbs[] = {"send",    "receive", "peek",   "delete",
+                                        "extend",  "create",  "set",    "get",
+                                        "discard", "list",    "sources"};
+    static char text[500];
+    struct bytes out = {0};
+    bytes_printf(&out, "%s %.*s", verbs[call->verb], call->queue_size, call->queue);
+    describe_entries(call, &out);
+    if (call->verb == CALL_RECEIVE || call->verb == CALL_PEEK)
+        bytes_printf(&out, " %u", call->entries);
+    if (call->has_wait)
+        bytes_printf(&out, " wait %u", call->wait_secs);
+    for (unsigned i = 0; i < call->setting_count; i++)
+        bytes_printf(&out, " %u", (unsigned)call->settings[i].value);
+    if (call->verb == CALL_QUEUE_LIST)
+        bytes_printf(&out, "%u of %.*s* after %.*s", call->count, call->prefix_size,
+                     call->prefix, call->after_size, call->after);
+    snprintf(text, sizeof text, "%s", text_of(&out));
+    bytes_fini(&out);
+    return text;
+}

@@ -1,0 +1,158 @@
+/* Tests of the SMQ door: who may do what. */
+#include "tests/unit/protocol/smq/rig.h"
+
+#define GET "GET /queues/q"
+
+START_TEST(a_request_is_signed_with_one_of_the_secrets)
+{
+    struct rig r;
+    rig_init(&r);
+    parcel_free(&rig_ask(&r, GET, "", "")->parcel);
+    rig_fini(&r);
+    rig_init(&r);
+    r.secret = "secret2";
+    ck_assert_str_eq(rig_error(&r, GET, "", ""), "403 SignatureDoesNotMatch");
+    r.key = "reader";
+    parcel_free(&rig_ask(&r, GET, "", "")->parcel);
+    rig_fini(&r);
+    rig_init(&r);
+    r.key = "reader";
+    r.secret = "secret2";
+    r.io.wall_ms += 1000;
+    ck_assert_str_eq(rig_error(&r, GET, "", ""), "403 SignatureDoesNotMatch");
+    r.secret = "other";
+    parcel_free(&rig_ask(&r, GET, "", "")->parcel);
+    rig_fini(&r);
+    rig_init(&r);
+    r.key = "id";
+    ck_assert_str_eq(rig_error(&r, GET, "", ""), "403 InvalidAccessKeyId");
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(the_signature_covers_headers_and_target)
+{
+    struct rig r;
+    rig_init(&r);
+    parcel_free(
+        &rig_ask(&r, "GET /queues", "x-mns-marker: a\r\nx-mns-prefix: b\r\n", "")
+             ->parcel);
+    rig_fini(&r);
+    rig_init(&r);
+    /* in another order than they are signed in, and in other letters */
+    ck_assert_str_eq(
+        rig_error(&r, "GET /queues", "x-mns-prefix: b\r\nx-mns-marker: a\r\n", ""),
+        "403 SignatureDoesNotMatch");
+    ck_assert_str_eq(rig_error(&r, GET, "X-MNS-Other: a\r\n", ""),
+                     "403 SignatureDoesNotMatch");
+    rig_fini(&r);
+}
+END_TEST
+
+#define HOST "Host: h\r\n"
+#define DATE "Date: " RIG_DATE "\r\n"
+
+START_TEST(what_is_missing_or_wrong_is_told_in_order)
+{
+    static const struct {
+        const char *headers;
+        const char *code;
+    } cases[] = {
+        {"", "MissingAuthorizationHeader"},
+        {DATE, "MissingAuthorizationHeader"},
+        {"Authorization: Basic abc\r\n", "MissingDateHeader"},
+        {"Authorization: Basic abc\r\nDate: x\r\n", "InvalidAuthorizationHeader"},
+        {"Authorization: MNS abc\r\n" DATE, "InvalidAuthorizationHeader"},
+        {"Authorization: MNS :abc\r\n" DATE, "InvalidAuthorizationHeader"},
+        {"Authorization: MNS id1:\r\n" DATE, "InvalidAuthorizationHeader"},
+        {"Authorization: MNS id1:abc\r\nDate: today\r\n", "InvalidDateHeader"},
+        {"Authorization: MNS x:abc\r\nDate: Thu, 17 Dec 2026 12:10:42 GMT\r\n",
+         "TimeExpired"},
+        {"Authorization: MNS x:abc\r\nx-mns-date: Thu, 17 Dec 2026 12:40:44 GMT\r\n",
+         "TimeExpired"},
+        {"Authorization: MNS x:abc\r\nDate: Thu, 17 Dec 2026 12:10:43 GMT\r\n",
+         "InvalidAccessKeyId"},
+        {"Authorization: MNS id1:abc\r\n" DATE, "SignatureDoesNotMatch"},
+    };
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        struct rig r;
+        char text[500];
+        rig_init(&r);
+        snprintf(text, sizeof text, "GET /queues/q HTTP/1.1\r\n" HOST "%s\r\n",
+                 cases[i].headers);
+        rig_send(&r, text);
+        const char *code = strstr(rig_body(&r), "<Code>");
+        ck_assert_ptr_nonnull(code);
+        ck_assert_msg(strncmp(code + 6, cases[i].code, strlen(cases[i].code)) == 0,
+                      "%s instead of %s", code, cases[i].code);
+        rig_fini(&r);
+    }
+}
+END_TEST
+
+START_TEST(a_digest_of_the_body_is_compared)
+{
+    struct rig r;
+    rig_init(&r);
+    /* The headers are not in what rig_ask() signs, so this is seen first. */
+    ck_assert_str_eq(rig_error(&r, GET, "Content-MD5: x\r\n", ""),
+                     "403 SignatureDoesNotMatch");
+    rig_send(&r, "PUT /queues/q HTTP/1.1\r\n" HOST DATE
+                 "Authorization: MNS id1:T2QkxYEFqfxEIpSFGbg5+eCKw2I=\r\n"
+                 "Content-MD5: wJ8JFTdpSCEE8SXup5sRwA==\r\nContent-Length: 8\r\n\r\n"
+                 "<Queue/>");
+    ck_assert_ptr_nonnull(strstr(rig_body(&r), "<Code>InvalidDegist</Code>"));
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(a_key_does_what_its_rules_allow)
+{
+    static const struct {
+        const char *request;
+        bool is_allowed;
+    } cases[] = {
+        {"GET /queues/q", true},
+        {"GET /queues/q/messages?peekonly=true", true},
+        {"GET /queues/q/messages", false},
+        {"GET /queues/mine-1/messages", true},
+        {"DELETE /queues/q/messages?ReceiptHandle=x", false},
+        {"POST /queues/mine-1/messages", false},
+        {"PUT /queues/mine-1", false},
+        {"PUT /queues/mine-1?metaoverride=true", false},
+        {"DELETE /queues/mine-1", false},
+        {"GET /queues", true},
+    };
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        struct rig r;
+        rig_init(&r);
+        r.key = "reader";
+        r.secret = "other";
+        struct call *call = rig_ask(&r, cases[i].request, "", "");
+        ck_assert_msg((call != NULL) == cases[i].is_allowed, "%s", cases[i].request);
+        if (call == NULL) {
+            ck_assert_ptr_nonnull(strstr(rig_body(&r), "<Code>AccessDenied</Code>"));
+        } else if (call->verb == CALL_QUEUE_LIST) {
+            ck_assert_uint_eq(access_rights(call->viewer, slice_of("q", 1)),
+                              ACCESS_INSPECT);
+            ck_assert_uint_eq(call->viewer->secret_size[0], 0);
+        }
+        if (call != NULL)
+            parcel_free(&call->parcel);
+        rig_fini(&r);
+    }
+}
+END_TEST
+
+Suite *
+suite_signature(void)
+{
+    const TTest *const tests[] = {
+        a_request_is_signed_with_one_of_the_secrets,
+        the_signature_covers_headers_and_target,
+        what_is_missing_or_wrong_is_told_in_order,
+        a_digest_of_the_body_is_compared,
+        a_key_does_what_its_rules_allow,
+    };
+    return suite_of("signature", tests, COUNT_OF(tests));
+}

@@ -1,0 +1,135 @@
+#include "tests/unit/protocol/sockets.h"
+
+#include <string.h>
+
+#define UNSENT_MOST     (1u << 20)
+#define UNANSWERED_MOST (4u << 20)
+
+static struct sockets *
+sockets_of(struct stream *s)
+{
+    return CONTAINER_OF(s, struct sockets, stream);
+}
+
+static enum status
+find_queue(struct stream *s, struct slice name, uint32_t *ret_number)
+{
+    if (!slice_equal(name, slice_from_text("demo")))
+        return ST_NOTFOUND;
+    s->max_message_bytes = &sockets_of(s)->max_message_bytes;
+    *ret_number = 7;
+    return ST_OK;
+}
+
+static struct login *
+log_in(struct stream *s, struct request *r)
+{
+    sockets_of(s)->logins++;
+    stream_ask(s, r, 0, 0);
+    return &sockets_of(s)->login;
+}
+
+static void
+log_out(struct stream *s, struct login *login)
+{
+    output_forget_login(&s->out, login);
+    sockets_of(s)->logins--;
+}
+
+static struct slice
+peer_name(struct stream *s)
+{
+    return sockets_of(s)->peer_name;
+}
+
+static bool
+may_copy(struct stream *s)
+{
+    return !sockets_of(s)->is_full;
+}
+
+void
+sockets_open(struct sockets *s, const struct protocol *protocol, const void *options)
+{
+    static const struct stream_calls calls = {find_queue, log_in, log_out, peer_name,
+                                              may_copy};
+    memset(s, 0, sizeof(*s));
+    s->protocol = protocol;
+    s->turn.now_ms = 1000;
+    s->max_message_bytes = 65536;
+    s->stream.due_ms = UINT64_MAX;
+    s->stream.calls = &calls;
+    s->stream.turn = &s->turn;
+    s->stream.number = 5;
+    s->stream.active_ms = s->turn.now_ms;
+    s->stream.unanswered_end = UNANSWERED_MOST;
+    s->stream.coming_end = UNSENT_MOST;
+    s->stream.out.spare = &s->spare;
+    if (protocol->thread_new != NULL)
+        s->stream.tools = protocol->thread_new(options);
+    s->stream.state = protocol->open(&s->stream);
+}
+
+void
+sockets_close(struct sockets *s)
+{
+    s->protocol->close(&s->stream);
+    if (s->protocol->thread_free != NULL)
+        s->protocol->thread_free(s->stream.tools);
+    parcel_chain_free(&s->turn.to_core);
+    output_fini(&s->stream.out);
+    bytes_fini(&s->rest);
+    bytes_fini(&s->spare);
+}
+
+bool
+sockets_take(struct sockets *s, struct slice data)
+{
+    bytes_put_slice(&s->rest, data);
+    size_t used = 1;
+    while (used > 0 && s->rest.size > 0 && stream_may_ask(&s->stream)) {
+        used = s->protocol->take(&s->stream, s->rest.data, s->rest.size);
+        if (s->stream.large_request != NULL) /* The output budget is never used up. */
+            mail_chain_add(&s->turn.to_core, &s->stream.large_request->mail);
+        s->stream.large_request = NULL;
+        memmove(s->rest.data, s->rest.data + used, s->rest.size - used);
+        s->rest.size -= used;
+    }
+    return s->stream.ending == ENDING_NONE;
+}
+
+struct request *
+sockets_next(struct sockets *s)
+{
+    struct mail *mail = s->turn.to_core.first;
+    if (mail == NULL)
+        return NULL;
+    s->turn.to_core.first = mail->next;
+    if (mail->next == NULL)
+        s->turn.to_core.last = NULL;
+    struct request *r = CONTAINER_OF(mail, struct request, parcel.mail);
+    stream_count_reply(&s->stream, r->charged_bytes, r->expected_bytes);
+    return r;
+}
+
+void
+sockets_give(struct sockets *s, struct parcel *parcel)
+{
+    if (s->stream.ending == ENDING_NONE)
+        s->protocol->give(&s->stream, parcel);
+    else
+        parcel_free(parcel);
+}
+
+void
+sockets_read(struct sockets *s, struct bytes *out)
+{
+    while (output_unsent_bytes(&s->stream.out) > 0) {
+        struct slice record = output_next(&s->stream.out);
+        bytes_put_slice(out, record);
+        output_take(&s->stream.out, record.size);
+    }
+    while (output_count_next(&s->stream.out) != NULL)
+        ; /* each counts in its login */
+    output_compact(&s->stream.out);
+}

@@ -1,0 +1,461 @@
+/* Core: the made-up engine. Everything is looked for from the beginning, each time. */
+#include "tests/unit/protocol/sqs/core.h"
+
+#include "base/mem.h"
+
+#include <assert.h>
+#include <string.h>
+
+#define DEDUP_MS 300000
+#define PURGE_MS 60000
+#define STEP     64 /* messages and ids for which there is more room at a time */
+
+static void
+drop_messages(struct core_queue *q)
+{
+    for (size_t i = 0; i < q->count; i++)
+        blob_put(q->messages[i].send.publish.body);
+    q->count = 0;
+    q->dedup_count = 0;
+}
+
+static void
+drop_queue(struct core_queue *q)
+{
+    drop_messages(q);
+    mem_free(q->messages);
+    mem_free(q->dedups);
+    memset(q, 0, sizeof *q);
+}
+
+void
+core_fini(struct core *core)
+{
+    for (int i = 0; i < CORE_QUEUES; i++)
+        drop_queue(&core->queues[i]);
+}
+
+static struct core_queue *
+find_queue(struct core *core, const char *name, size_t size)
+{
+    for (int i = 0; i < CORE_QUEUES; i++)
+        if (size > 0 && strlen(core->queues[i].name) == size &&
+            memcmp(core->queues[i].name, name, size) == 0)
+            return &core->queues[i];
+    return NULL;
+}
+
+static bool
+is_ordered(const struct core_queue *q)
+{
+    return q->info.settings[SETTING_KEY_MODE] == KEY_MODE_ORDERED;
+}
+
+struct core_message *
+core_add_message(struct core_queue *q, const struct core_message *m)
+{
+    if (q->count % STEP == 0)
+        q->messages = mem_realloc(q->messages, (q->count + STEP) * sizeof *m);
+    q->messages[q->count] = *m;
+    return &q->messages[q->count++];
+}
+
+static void
+remove_message(struct core_queue *q, struct core_message *m)
+{
+    size_t at = (size_t)(m - q->messages);
+    memmove(m, m + 1, (q->count - at - 1) * sizeof *m);
+    q->count--;
+}
+
+static struct core_dedup *
+find_dedup(const struct core *core, struct core_queue *q, const struct call_send *send)
+{
+    for (size_t i = 0; i < q->dedup_count; i++)
+        if (strlen(q->dedups[i].id) == send->dedup_size &&
+            memcmp(q->dedups[i].id, send->dedup, send->dedup_size) == 0 &&
+            q->dedups[i].until_ms > core->now_ms)
+            return &q->dedups[i];
+    return NULL;
+}
+
+static void
+add_dedup(const struct core *core, struct core_queue *q, const struct core_message *m)
+{
+    if (q->dedup_count % STEP == 0)
+        q->dedups = mem_realloc(q->dedups, (q->dedup_count + STEP) * sizeof *q->dedups);
+    struct core_dedup *d = &q->dedups[q->dedup_count++];
+    *d = (struct core_dedup){.message = m->handle.id,
+                             .sequence = m->sequence,
+                             .until_ms = core->now_ms + DEDUP_MS};
+    memcpy(d->id, m->send.dedup, m->send.dedup_size);
+}
+
+static void
+send_one(struct core *core, struct core_queue *q, struct call *call, unsigned at)
+{
+    struct call_send *send = &call->send[at];
+    if (send->counted_bytes > q->info.settings[SETTING_MAX_MESSAGE_BYTES]) {
+        call->results[at].code = FAILURE_BODY_SIZE;
+        return;
+    }
+    if (send->is_body_dedup && q->info.settings[SETTING_CONTENT_DEDUP] == 0) {
+        call->results[at].code = FAILURE_NO_DEDUP;
+        return;
+    }
+    struct core_dedup *known = send->dedup_size == 0 ? NULL : find_dedup(core, q, send);
+    if (known != NULL) {
+        call->results[at].id = known->message;
+        call->results[at].sequence = known->sequence;
+        return;
+    }
+    uint64_t delay = send->has_delay ? send->publish.fields.delay_secs
+                                     : q->info.settings[SETTING_DELAY_SECS];
+    struct core_message m = {.send = *send,
+                             .sequence = ++core->sequence,
+                             .received_ms = core->now_ms,
+                             .ready_ms = core->now_ms + delay * 1000};
+    m.handle.id = uuid7_make(core->now_ms, 0, core->sequence * 0x9e3779b97f4a7c15u);
+    blob_get(m.send.publish.body);
+    core_add_message(q, &m);
+    call->results[at].id = m.handle.id;
+    call->results[at].sequence = m.sequence;
+    if (send->dedup_size > 0)
+        add_dedup(core, q, &m);
+}
+
+static struct slice
+key_of(const struct core_message *m)
+{
+    const struct publish_fields *p = &m->send.publish;
+    return slice_of(p->body->data + p->body->size - m->send.attributes_size -
+                        p->fields.key_size,
+                    p->fields.key_size);
+}
+
+/* In order, and an earlier one of its key is not free? */
+static bool
+is_blocked(const struct core *core, const struct core_queue *q, size_t at)
+{
+    if (!is_ordered(q))
+        return false;
+    for (size_t i = 0; i < at; i++)
+        if (slice_equal(key_of(&q->messages[i]), key_of(&q->messages[at])) &&
+            q->messages[i].ready_ms > core->now_ms)
+            return true;
+    return false;
+}
+
+/* Held messages whose time is over come back, or go to where dead letters go. */
+static void
+bring_back(struct core *core, struct core_queue *q)
+{
+    uint64_t most = q->info.settings[SETTING_MAX_DELIVERIES];
+    for (size_t i = 0; i < q->count; i++) {
+        struct core_message *m = &q->messages[i];
+        if (!m->is_held || m->ready_ms > core->now_ms)
+            continue;
+        struct core_queue *target =
+            find_queue(core, q->info.dead_letters_to, strlen(q->info.dead_letters_to));
+        m->is_held = false;
+        if (target == NULL || most == 0 || m->deliveries < most)
+            continue;
+        struct core_message moved = *m;
+        memcpy(moved.origin, q->name, sizeof(moved.origin));
+        core_add_message(target, &moved);
+        remove_message(q, m);
+        i--;
+    }
+}
+
+static void
+give(struct core *core, struct core_queue *q, struct core_message *m, struct call *call)
+{
+    const struct publish_fields *p = &m->send.publish;
+    uint64_t secs =
+        call->has_lease ? call->lease_secs : q->info.settings[SETTING_LEASE_SECS];
+    m->is_held = true;
+    m->handle.lease++;
+    m->deliveries++;
+    m->ready_ms = core->now_ms + secs * 1000;
+    m->first_ms = m->first_ms == 0 ? core->now_ms : m->first_ms;
+    struct call_message *out = &call->messages[call->message_count++];
+    *out = (struct call_message){
+        .handle = m->handle,
+        .body = blob_get(p->body),
+        .fields.body_size =
+            p->body->size - m->send.attributes_size - p->fields.key_size,
+        .fields.attributes_size = m->send.attributes_size,
+        .fields.attributes_kind = m->send.attributes_kind,
+        .fields.key_size = p->fields.key_size,
+        .fields.type = p->fields.type,
+        .deliveries = m->deliveries,
+        .sequence = m->sequence,
+        .fields.received_ms = m->received_ms,
+        .first_ms = m->first_ms,
+        .until_ms = m->ready_ms,
+    };
+    memcpy(out->origin, m->origin, sizeof(out->origin));
+}
+
+static bool
+receive(struct core *core, struct core_queue *q, struct call *call)
+{
+    uint64_t wait =
+        call->has_wait ? call->wait_secs : q->info.settings[SETTING_WAIT_SECS];
+    size_t count = q->count;
+    bring_back(core, q);
+    call->messages = mem_calloc(call->entries, sizeof *call->messages);
+    /* What is given together does not block each other: they are held from now on, so
+     * whether one is free is looked at before any is given. */
+    bool *is_free = mem_calloc(count + 1, sizeof *is_free);
+    for (size_t i = 0; i < q->count; i++)
+        is_free[i] = q->messages[i].ready_ms <= core->now_ms && !is_blocked(core, q, i);
+    for (size_t i = 0; i < q->count && call->message_count < call->entries; i++)
+        if (is_free[i])
+            give(core, q, &q->messages[i], call);
+    mem_free(is_free);
+    if (call->message_count > 0 || wait == 0)
+        return true;
+    mem_free(call->messages);
+    call->messages = NULL;
+    return false;
+}
+
+static struct core_message *
+find_message(struct core_queue *q, const struct uuid *id)
+{
+    for (size_t i = 0; i < q->count; i++)
+        if (uuid_compare(&q->messages[i].handle.id, id) == 0)
+            return &q->messages[i];
+    return NULL;
+}
+
+static void
+settle(struct core *core, struct core_queue *q, struct call *call)
+{
+    for (unsigned i = 0; i < call->entries; i++) {
+        struct core_message *m = find_message(q, &call->handles[i].id);
+        if (m == NULL)
+            call->results[i].code = FAILURE_GONE;
+        else if (m->handle.lease != call->handles[i].lease ||
+                 (is_ordered(q) && m->ready_ms <= core->now_ms))
+            call->results[i].code = FAILURE_NO_LEASE;
+        else if (call->verb == CALL_EXTEND) {
+            m->ready_ms = core->now_ms + call->handle_secs[i] * 1000;
+            m->is_held = true;
+        } else {
+            blob_put(m->send.publish.body);
+            remove_message(q, m);
+        }
+    }
+    bring_back(core, q);
+}
+
+/* False: it has another value, and that counts. */
+static bool
+apply_settings(struct core *core,
+               struct core_queue *q,
+               const struct call *call,
+               bool only_looks)
+{
+    for (unsigned i = 0; i < call->setting_count; i++) {
+        const struct call_setting *s = &call->settings[i];
+        if (!only_looks)
+            q->info.settings[s->id] = s->value;
+        else if (!s->is_default && q->info.settings[s->id] != s->value)
+            return false;
+    }
+    if (!call->has_dead_letters_to)
+        return true;
+    char target[CALL_NAME_BYTES + 1] = "";
+    memcpy(target, call->target, call->target_size);
+    if (only_looks)
+        return strcmp(target, q->info.dead_letters_to) == 0;
+    memcpy(q->info.dead_letters_to, target, sizeof(target));
+    q->info.changed_ms = core->now_ms;
+    return true;
+}
+
+static void
+create(struct core *core, struct call *call)
+{
+    struct core_queue *q = find_queue(core, call->queue, call->queue_size);
+    if (q != NULL) {
+        call->code = apply_settings(core, q, call, true) ? 0 : FAILURE_QUEUE_DIFFERS;
+        return;
+    }
+    for (q = core->queues; q->name[0] != '\0'; q++)
+        assert(q < core->queues + CORE_QUEUES - 1);
+    memcpy(q->name, call->queue, call->queue_size);
+    q->info.created_ms = q->info.changed_ms = core->now_ms;
+    q->info.settings[SETTING_LEASE_SECS] = 30;
+    q->info.settings[SETTING_MAX_MESSAGE_BYTES] = 1 << 20;
+    apply_settings(core, q, call, false);
+}
+
+static void
+get(struct core *core, struct core_queue *q, struct call *call)
+{
+    bring_back(core, q);
+    call->info = mem_alloc(sizeof *call->info);
+    *call->info = q->info;
+    for (size_t i = 0; i < q->count; i++) {
+        if (q->messages[i].ready_ms <= core->now_ms)
+            call->info->waiting++;
+        else if (q->messages[i].is_held)
+            call->info->held++;
+        else
+            call->info->delayed++;
+    }
+}
+
+static void
+list(struct core *core, struct call *call)
+{
+    char last[CALL_NAME_BYTES + 1] = "";
+    memcpy(last, call->after, call->after_size);
+    for (uint32_t count = 0;;) {
+        const char *next = NULL;
+        for (int i = 0; i < CORE_QUEUES; i++) {
+            const struct core_queue *q = &core->queues[i];
+            bool fits =
+                call->verb == CALL_QUEUE_LIST ||
+                (strlen(q->info.dead_letters_to) == call->queue_size &&
+                 memcmp(q->info.dead_letters_to, call->queue, call->queue_size) == 0);
+            if (fits && strcmp(q->name, last) > 0 &&
+                strncmp(q->name, call->prefix, call->prefix_size) == 0 &&
+                access_rights(call->viewer, slice_from_text(q->name)) != 0 &&
+                (next == NULL || strcmp(q->name, next) < 0))
+                next = q->name;
+        }
+        if (next == NULL)
+            return;
+        if (count++ == call->count) {
+            call->has_more = true;
+            return;
+        }
+        bytes_put_u8(&call->names, (uint8_t)strlen(next));
+        bytes_put_text(&call->names, next);
+        memcpy(last, next, strlen(next) + 1);
+    }
+}
+
+/* All at once, or with a rate nothing at all: enough for the door. */
+static void
+start_run(struct core *core, struct core_queue *q, struct call *call)
+{
+    bool is_target = false;
+    for (int i = 0; i < CORE_QUEUES; i++)
+        is_target =
+            is_target || strcmp(core->queues[i].info.dead_letters_to, q->name) == 0;
+    if (!is_target) {
+        call->code = FAILURE_NO_SOURCE;
+        return;
+    }
+    if (q->run.started_ms != 0 && q->run.state == RUN_RUNNING) {
+        call->code = FAILURE_RUNS;
+        return;
+    }
+    q->run = (struct queue_run){.id = uuid7_make(core->now_ms, 0, ++core->sequence),
+                                .rate = call->rate,
+                                .total = q->count,
+                                .started_ms = core->now_ms,
+                                .state = call->rate > 0 ? RUN_RUNNING : RUN_FINISHED};
+    memcpy(q->run.target_name, call->target, call->target_size);
+    while (call->rate == 0 && q->count > 0) {
+        struct core_message m = q->messages[0];
+        const char *to = call->target_size > 0 ? q->run.target_name : m.origin;
+        struct core_queue *target = find_queue(core, to, strlen(to));
+        assert(target != NULL);
+        m.deliveries = 0;
+        m.ready_ms = 0;
+        m.is_held = false;
+        m.origin[0] = '\0';
+        remove_message(q, &q->messages[0]);
+        core_add_message(target, &m);
+        q->run.moved++;
+    }
+}
+
+static void
+run(struct core *core, struct core_queue *q, struct call *call)
+{
+    if (call->verb == CALL_MOVE_START)
+        start_run(core, q, call);
+    if (call->verb == CALL_MOVE_CANCEL &&
+        (uuid_compare(&q->run.id, &call->run) != 0 || q->run.state != RUN_RUNNING))
+        call->code = FAILURE_NO_RUN;
+    if (call->code != 0 || q->run.started_ms == 0)
+        return;
+    if (call->verb == CALL_MOVE_CANCEL)
+        q->run.state = RUN_CANCELLED;
+    call->runs = mem_alloc(sizeof *call->runs);
+    call->runs[0] = q->run;
+    call->run_count = 1;
+}
+
+static void
+purge(struct core *core, struct core_queue *q, struct call *call)
+{
+    if (q->purged_ms != 0 && core->now_ms < q->purged_ms + PURGE_MS) {
+        call->code = FAILURE_PURGED;
+        return;
+    }
+    drop_messages(q);
+    q->purged_ms = core->now_ms;
+}
+
+bool
+core_answer(struct core *core, struct call *call)
+{
+    struct core_queue *q = find_queue(core, call->queue, call->queue_size);
+    call->code = core->refuses;
+    core->refuses = 0;
+    if (call->code == 0 && q == NULL && call->verb != CALL_QUEUE_CREATE &&
+        call->verb != CALL_QUEUE_LIST)
+        call->code = FAILURE_NO_QUEUE;
+    if (call->code == 0 && call->target_size > 0 &&
+        find_queue(core, call->target, call->target_size) == NULL)
+        call->code = FAILURE_NO_TARGET;
+    if (call->code != 0)
+        return true;
+    switch (call->verb) {
+    case CALL_SEND:
+        for (unsigned i = 0; i < call->entries; i++)
+            send_one(core, q, call, i);
+        break;
+    case CALL_RECEIVE:
+    case CALL_PEEK:
+        return receive(core, q, call);
+    case CALL_DELETE:
+    case CALL_EXTEND:
+        settle(core, q, call);
+        break;
+    case CALL_QUEUE_CREATE:
+        create(core, call);
+        break;
+    case CALL_QUEUE_SET:
+        (void)apply_settings(core, q, call, false);
+        break;
+    case CALL_QUEUE_GET:
+        get(core, q, call);
+        break;
+    case CALL_QUEUE_DELETE:
+        drop_queue(q);
+        break;
+    case CALL_QUEUE_LIST:
+    case CALL_QUEUE_SOURCES:
+        list(core, call);
+        break;
+    case CALL_PURGE:
+        purge(core, q, call);
+        break;
+    case CALL_MOVE_START:
+    case CALL_MOVE_LIST:
+    case CALL_MOVE_CANCEL:
+        run(core, q, call);
+        break;
+    }
+    return true;
+}

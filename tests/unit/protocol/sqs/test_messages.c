@@ -1,0 +1,316 @@
+/* Tests of protocol/sqs/send and receive: a message's way in and out, by both
+ * protocols. */
+#include "tests/unit/protocol/sqs/rig.h"
+
+#define URL "http://localhost:8100/000000000000/"
+
+static void
+make_queue(struct rig *r, const char *more)
+{
+    char body[512];
+    snprintf(body, sizeof(body), "{\"QueueName\":\"jobs%s}", more);
+    const char *answer = rig_json(r, "CreateQueue", body);
+    ck_assert_msg(answer[0] == '2', "%s", answer);
+}
+
+static void
+assert_has(const char *answer, const char *part)
+{
+    ck_assert_msg(strstr(answer, part) != NULL, "no %s in %s", part, answer);
+}
+
+START_TEST(json_in_json_out)
+{
+    struct rig r;
+    rig_init(&r);
+    make_queue(&r, "\"");
+    const char *sent =
+        rig_json(&r, "SendMessage",
+                 "{\"QueueUrl\":\"" URL
+                 "jobs\",\"MessageBody\":\"a\\u0042\\\"\\n\",\"Other\":[{}],"
+                 "\"MessageAttributes\":{\"b\":{\"DataType\":\"Binary\","
+                 "\"BinaryValue\":\"AP8K\"},"
+                 "\"a\":{\"DataType\":\"String.x\",\"StringValue\":\"\\\\\"}}}");
+    /* md5 of aB"LF, and of the attributes in the order a, b */
+    assert_has(sent, "\"MD5OfMessageBody\":\"20a3a8432b56c4556235365234332c6b\"");
+    assert_has(sent, "\"MD5OfMessageAttributes\":\"");
+    ck_assert_ptr_null(strstr(sent, "SequenceNumber"));
+    char id[UUID_TEXT_SIZE + 1], md5[33];
+    memcpy(id, rig_between(&r, sent, "\"MessageId\":\"", "\""), sizeof(id));
+    const char *got = rig_json(&r, "ReceiveMessage",
+                               "{\"QueueUrl\":\"jobs\",\"AttributeNames\":[\"All\"],"
+                               "\"MessageAttributeNames\":[\"All\"]}");
+    assert_has(got, id);
+    assert_has(got,
+               "\"MD5OfBody\":\"20a3a8432b56c4556235365234332c6b\","
+               "\"Body\":\"a\\u0042\\\"\\n\",\"Attributes\":{\"SenderId\":\"id1\","
+               "\"SentTimestamp\":\"1797510300000\",\"ApproximateReceiveCount\":\"1\","
+               "\"ApproximateFirstReceiveTimestamp\":\"1797510300000\"},"
+               "\"MessageAttributes\":{\"a\":{\"DataType\":\"String.x\","
+               "\"StringValue\":\"\\\\\"},\"b\":{\"DataType\":\"Binary\","
+               "\"BinaryValue\":\"AP8K\"}},\"MD5OfMessageAttributes\":\"");
+    memcpy(md5, rig_between(&r, got, "\"MD5OfMessageAttributes\":\"", "\""),
+           sizeof(md5));
+    ck_assert_str_eq(md5, "bad507a9c36909f147a48d64545eaab9");
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(form_in_xml_out)
+{
+    struct rig r;
+    rig_init(&r);
+    make_queue(&r, "\"");
+    const char *sent =
+        rig_form(&r, "Action=SendMessageBatch&QueueUrl=jobs"
+                     "&SendMessageBatchRequestEntry.7.Id=second"
+                     "&SendMessageBatchRequestEntry.7.MessageBody=2"
+                     "&SendMessageBatchRequestEntry.3.Id=first"
+                     "&SendMessageBatchRequestEntry.3.MessageBody=%3Ca%3E+%26%0D%22%5C"
+                     "&SendMessageBatchRequestEntry.9.Id=third"
+                     "&SendMessageBatchRequestEntry.9.MessageBody=");
+    assert_has(sent,
+               "200 <?xml version=\"1.0\"?>\n<SendMessageBatchResponse "
+               "xmlns=\"http://queue.amazonaws.com/doc/2012-11-05/\">"
+               "<SendMessageBatchResult><SendMessageBatchResultEntry><Id>first</Id>");
+    assert_has(sent,
+               "<BatchResultErrorEntry><Id>third</Id><Code>MissingParameter</Code>");
+    assert_has(sent,
+               "<SenderFault>true</SenderFault></BatchResultErrorEntry>"
+               "</SendMessageBatchResult><ResponseMetadata><RequestId></RequestId>"
+               "</ResponseMetadata></SendMessageBatchResponse>");
+    const char *got = rig_form(&r, "Action=ReceiveMessage&QueueUrl=jobs"
+                                   "&AttributeName.1=ApproximateReceiveCount");
+    assert_has(got,
+               "<Body>&lt;a&gt; &amp;&#13;&quot;\\</Body><Attribute><Name>"
+               "ApproximateReceiveCount</Name><Value>1</Value></Attribute></Message>");
+    char form[256];
+    snprintf(form, sizeof(form), "Action=DeleteMessage&QueueUrl=jobs&ReceiptHandle=%s",
+             rig_between(&r, got, "<ReceiptHandle>", "<"));
+    ck_assert_str_eq(rig_form(&r, form),
+                     "200 <?xml version=\"1.0\"?>\n<DeleteMessageResponse "
+                     "xmlns=\"http://queue.amazonaws.com/doc/2012-11-05/\">"
+                     "<ResponseMetadata><RequestId></RequestId></ResponseMetadata>"
+                     "</DeleteMessageResponse>");
+    ck_assert_uint_eq(r.core.queues[0].count, 1);
+    rig_fini(&r);
+}
+END_TEST
+
+/* What Python sent as a form and Node as JSON is the same message. */
+START_TEST(both_protocols_make_the_same_of_it)
+{
+    struct rig r;
+    rig_init(&r);
+    make_queue(&r, "\"");
+    rig_send(&r, slice_from_text(recorded_boto_form_batch));
+    rig_send(&r, slice_from_text(recorded_sdk_js_send));
+    const struct core_message *m = r.core.queues[0].messages;
+    ck_assert_uint_eq(r.core.queues[0].count, 3);
+    ck_assert_slice_eq(blob_slice(m[0].send.publish.body),
+                       blob_slice(m[2].send.publish.body));
+    ck_assert_uint_eq(m[0].send.publish.fields.delay_secs, 5);
+    ck_assert(m[0].send.has_delay && !m[1].send.has_delay);
+    ck_assert_uint_eq(m[0].send.counted_bytes, 23 + 20 + 20 + 17);
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(what_a_message_cannot_be)
+{
+    static const char *const cases[][2] = {
+        {"\"MessageBody\":\"\"", "MissingRequiredParameterException"},
+        {"\"MessageBody\":null", "MissingRequiredParameterException"},
+        {"\"MessageBody\":\"\\u0001\"", "InvalidMessageContents"},
+        {"\"MessageBody\":\"\\ud800\"", "InvalidMessageContents"},
+        {"\"MessageBody\":\"\xef\xbf\xbf\"", "InvalidMessageContents"},
+        {"\"MessageBody\":5", "SerializationException"},
+        {"\"MessageBody\":\"x\",\"DelaySeconds\":901",
+         "InvalidParameterValueException"},
+        {"\"MessageBody\":\"x\",\"DelaySeconds\":-1", "InvalidParameterValueException"},
+        {"\"MessageBody\":\"x\",\"DelaySeconds\":1e99",
+         "InvalidParameterValueException"},
+        {"\"MessageBody\":\"x\",\"DelaySeconds\":\"1\"", "SerializationException"},
+        {"\"MessageBody\":\"x\",\"MessageAttributes\":{\"a "
+         "b\":{\"DataType\":\"String\","
+         "\"StringValue\":\"x\"}}",
+         "InvalidParameterValueException"},
+        {"\"MessageBody\":\"x\",\"MessageAttributes\":{\"a\":{\"DataType\":\"Binary\","
+         "\"BinaryValue\":\"=\"}}",
+         "InvalidParameterValueException"},
+        {"\"MessageBody\":\"x\",\"MessageAttributes\":{\"a\":{\"DataType\":\"Number\","
+         "\"StringValue\":\"1e\"}}",
+         "InvalidParameterValueException"},
+        {"\"MessageBody\":\"x\",\"MessageAttributes\":{\"a\":{\"DataType\":\"String\","
+         "\"StringValue\":\"x\"},\"\\u0061\":{\"DataType\":\"String\",\"StringValue\":"
+         "\"y\"}}",
+         "InvalidParameterValueException"},
+        {"\"MessageBody\":\"x\",\"MessageGroupId\":\"a b\"",
+         "InvalidParameterValueException"},
+    };
+    struct rig r;
+    rig_init(&r);
+    make_queue(&r, "\"");
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        char body[512];
+        snprintf(body, sizeof(body), "{\"QueueUrl\":\"jobs\",%s}", cases[i][0]);
+        const char *answer = rig_json(&r, "SendMessage", body);
+        ck_assert_int_eq(answer[0], '4');
+        assert_has(answer, cases[i][1]);
+    }
+    ck_assert_uint_eq(r.core.queues[0].count, 0);
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(batches_fail_whole_or_by_entry)
+{
+    static const char *const whole[][2] = {
+        {"", "EmptyBatchRequest"},
+        {"{\"Id\":\"a\"},{\"Id\":\"a\"}", "BatchEntryIdsNotDistinct"},
+        {"{\"Id\":\"a b\"}", "InvalidBatchEntryId"},
+        {"{\"MessageBody\":\"x\"}", "InvalidBatchEntryId"},
+        {"{\"Id\":\"0\"},{\"Id\":\"1\"},{\"Id\":\"2\"},{\"Id\":\"3\"},{\"Id\":\"4\"},{"
+         "\"Id\":\"5\"},"
+         "{\"Id\":\"6\"},{\"Id\":\"7\"},{\"Id\":\"8\"},{\"Id\":\"9\"},{\"Id\":\"a\"}",
+         "TooManyEntriesInBatchRequest"},
+        {"1", "SerializationException"},
+    };
+    struct rig r;
+    char body[512];
+    rig_init(&r);
+    make_queue(&r, "\",\"Attributes\":{\"MaximumMessageSize\":\"1024\"}");
+    for (size_t i = 0; i < COUNT_OF(whole); i++) {
+        snprintf(body, sizeof(body), "{\"QueueUrl\":\"jobs\",\"Entries\":[%s]}",
+                 whole[i][0]);
+        assert_has(rig_json(&r, "SendMessageBatch", body), whole[i][1]);
+    }
+    char *long_text = repeat("x", 1025), *request = mem_alloc(2048);
+    snprintf(request, 2048,
+             "{\"QueueUrl\":\"jobs\",\"Entries\":[{\"Id\":\"bad\",\"MessageBody\":"
+             "\"\\u0000\"},"
+             "{\"Id\":\"big\",\"MessageBody\":\"%s\"},{\"Id\":\"ok\",\"MessageBody\":"
+             "\"x\"}]}",
+             long_text);
+    const char *answer = rig_json(&r, "SendMessageBatch", request);
+    assert_has(answer, "200 {\"Successful\":[{\"Id\":\"ok\",\"MessageId\":");
+    assert_has(answer,
+               "\"Failed\":[{\"Id\":\"bad\",\"Code\":\"InvalidMessageContents\"");
+    assert_has(answer, "{\"Id\":\"big\",\"Code\":\"InvalidParameterValue\"");
+    ck_assert_uint_eq(r.core.queues[0].count, 1);
+    /* None is left for the core to do. */
+    answer = rig_json(
+        &r, "DeleteMessageBatch",
+        "{\"QueueUrl\":\"jobs\",\"Entries\":[{\"Id\":\"a\",\"ReceiptHandle\":\"x\"}]}");
+    assert_has(answer,
+               "200 {\"Failed\":[{\"Id\":\"a\",\"Code\":\"ReceiptHandleIsInvalid\"");
+    mem_free(request);
+    mem_free(long_text);
+    rig_fini(&r);
+}
+END_TEST
+
+/* A handle is of one message, one receive and one queue. */
+START_TEST(handles_do_what_they_were_given_for)
+{
+    struct rig r;
+    char handle[64], body[256];
+    rig_init(&r);
+    make_queue(&r, "\"");
+    make_queue(&r, "2\"");
+    rig_json(&r, "SendMessage", "{\"QueueUrl\":\"jobs\",\"MessageBody\":\"x\"}");
+    const char *got = rig_json(&r, "ReceiveMessage",
+                               "{\"QueueUrl\":\"jobs\",\"VisibilityTimeout\":10,"
+                               "\"AttributeNames\":[\"SequenceNumber\"]}");
+    ck_assert_ptr_null(strstr(got, "Attributes")); /* it has none, and no empty list */
+    snprintf(handle, sizeof(handle), "%s",
+             rig_between(&r, got, "ReceiptHandle\":\"", "\""));
+    snprintf(body, sizeof(body), "{\"QueueUrl\":\"jobs2\",\"ReceiptHandle\":\"%s\"}",
+             handle);
+    assert_has(rig_json(&r, "DeleteMessage", body), "ReceiptHandleIsInvalid");
+    snprintf(body, sizeof(body),
+             "{\"QueueUrl\":\"jobs\",\"ReceiptHandle\":\"%s\",\"VisibilityTimeout\":0}",
+             handle);
+    ck_assert_str_eq(rig_json(&r, "ChangeMessageVisibility", body), "200 {}");
+    got = rig_json(&r, "ReceiveMessage", "{\"QueueUrl\":\"jobs\"}");
+    assert_has(got, "Body");
+    /* The fake core rejects the earlier handle, so the delete must not be confirmed. */
+    assert_has(rig_json(&r, "DeleteMessage", body), "The message was not deleted");
+    ck_assert_uint_eq(r.core.queues[0].count, 1);
+    assert_has(rig_json(&r, "ChangeMessageVisibility", body), "InvalidParameterValue");
+    ck_assert_str_eq(rig_json(&r, "ReceiveMessage", "{\"QueueUrl\":\"jobs\"}"),
+                     "200 {}");
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(fifo_queues_want_groups_and_ids)
+{
+    struct rig r;
+    rig_init(&r);
+    make_queue(&r, ".fifo\",\"Attributes\":{\"FifoQueue\":\"true\"}");
+    assert_has(rig_json(&r, "SendMessage",
+                        "{\"QueueUrl\":\"jobs.fifo\",\"MessageBody\":\"x\"}"),
+               "MissingRequiredParameterException");
+    assert_has(
+        rig_json(
+            &r, "SendMessageBatch",
+            "{\"QueueUrl\":\"jobs.fifo\",\"Entries\":[{\"Id\":\"a\",\"MessageBody\":"
+            "\"x\"}]}"),
+        "400 {\"__type\":\"com.amazonaws.sqs#InvalidParameterValueException\"");
+    assert_has(
+        rig_json(&r, "SendMessage",
+                 "{\"QueueUrl\":\"jobs.fifo\",\"MessageBody\":\"x\",\"MessageGroupId\":"
+                 "\"g\"}"),
+        "ContentBasedDeduplication");
+    assert_has(rig_json(&r, "SetQueueAttributes",
+                        "{\"QueueUrl\":\"jobs.fifo\",\"Attributes\":{"
+                        "\"ContentBasedDeduplication\":\"true\"}}"),
+               "200");
+    assert_has(
+        rig_json(&r, "SendMessage",
+                 "{\"QueueUrl\":\"jobs.fifo\",\"MessageBody\":\"x\",\"MessageGroupId\":"
+                 "\"g\",\"DelaySeconds\":0}"),
+        "\"SequenceNumber\":\"00000000000000000001\"}");
+    const char *got =
+        rig_json(&r, "ReceiveMessage",
+                 "{\"QueueUrl\":\"jobs.fifo\",\"MessageSystemAttributeNames\":["
+                 "\"MessageGroupId\",\"MessageDeduplicationId\",\"SequenceNumber\"]}");
+    assert_has(got,
+               "\"Attributes\":{\"MessageGroupId\":\"g\",\"MessageDeduplicationId\":"
+               "\"2d711642b726b04401627ca9fbac32f5c8530fb1903cc4db02258717921a4881\","
+               "\"SequenceNumber\":\"00000000000000000001\"}");
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(a_receive_waits_for_the_core)
+{
+    struct rig r;
+    rig_init(&r);
+    make_queue(&r, "\"");
+    ck_assert_str_eq(rig_json(&r, "ReceiveMessage",
+                              "{\"QueueUrl\":\"jobs\",\"WaitTimeSeconds\":20}"),
+                     "");
+    ck_assert(r.waiting != NULL && r.waiting->has_wait && r.waiting->wait_secs == 20 &&
+              !r.waiting->has_lease);
+    http_conn_deliver(r.conn, &r.waiting->parcel, &r.io);
+    r.waiting = NULL;
+    assert_has(text_of(&r.out), "\r\n\r\n{}");
+    rig_fini(&r);
+}
+END_TEST
+
+Suite *
+suite_messages(void)
+{
+    const TTest *const tests[] = {json_in_json_out,
+                                  form_in_xml_out,
+                                  both_protocols_make_the_same_of_it,
+                                  what_a_message_cannot_be,
+                                  batches_fail_whole_or_by_entry,
+                                  handles_do_what_they_were_given_for,
+                                  fifo_queues_want_groups_and_ids,
+                                  a_receive_waits_for_the_core};
+    return suite_of("messages", tests, COUNT_OF(tests));
+}

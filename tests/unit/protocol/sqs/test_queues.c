@@ -1,0 +1,238 @@
+/* Tests of protocol/sqs/queue and move: queues, their attributes, who may what. */
+#include "tests/unit/protocol/sqs/rig.h"
+
+static void
+assert_has(const char *answer, const char *part)
+{
+    ck_assert_msg(strstr(answer, part) != NULL, "no %s in %s", part, answer);
+}
+
+static void
+create(struct rig *r, const char *name, const char *attributes)
+{
+    char body[512];
+    snprintf(body, sizeof(body), "{\"QueueName\":\"%s\",\"Attributes\":{%s}}", name,
+             attributes);
+    assert_has(rig_json(r, "CreateQueue", body), "200 {");
+}
+
+START_TEST(a_new_queue_has_the_services_defaults)
+{
+    struct rig r;
+    rig_init(&r);
+    create(&r, "jobs", "");
+    ck_assert_str_eq(
+        rig_json(&r, "GetQueueAttributes",
+                 "{\"QueueUrl\":\"jobs\",\"AttributeNames\":[\"All\"]}"),
+        "200 {\"Attributes\":{\"VisibilityTimeout\":\"30\",\"DelaySeconds\":\"0\","
+        "\"MessageRetentionPeriod\":\"345600\",\"ReceiveMessageWaitTimeSeconds\":\"0\","
+        "\"MaximumMessageSize\":\"1048576\","
+        "\"QueueArn\":\"arn:aws:sqs:us-east-1:000000000000:jobs\","
+        "\"ApproximateNumberOfMessages\":\"0\","
+        "\"ApproximateNumberOfMessagesNotVisible\":\"0\","
+        "\"ApproximateNumberOfMessagesDelayed\":\"0\","
+        "\"CreatedTimestamp\":\"1797510300\",\"LastModifiedTimestamp\":\"1797510300\"}"
+        "}");
+    ck_assert_str_eq(rig_json(&r, "GetQueueAttributes", "{\"QueueUrl\":\"jobs\"}"),
+                     "200 {}");
+    assert_has(
+        rig_form(&r, "Action=GetQueueAttributes&QueueUrl=jobs&AttributeName.1=Policy"),
+        "<GetQueueAttributesResult></GetQueueAttributesResult>");
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(queue_attributes_are_checked)
+{
+    static const char *const cases[][2] = {
+        {"\"VisibilityTimeout\":\"43201\"", "#InvalidAttributeValue"},
+        {"\"VisibilityTimeout\":\"\"", "#InvalidAttributeValue"},
+        {"\"DelaySeconds\":\"1.5\"", "#InvalidAttributeValue"},
+        {"\"DelaySeconds\":1", "#SerializationException"},
+        {"\"Nonsense\":\"1\"", "#InvalidAttributeName"},
+        {"\"QueueArn\":\"x\"", "#InvalidAttributeName"},
+        {"\"FifoQueue\":\"true\"", "#InvalidAttributeName"},
+        {"\"ContentBasedDeduplication\":\"true\"", "#InvalidAttributeName"},
+        {"\"RedrivePolicy\":\"{}\"", "#InvalidParameterValue"},
+        {"\"RedrivePolicy\":\"{\\\"deadLetterTargetArn\\\":\\\"a:none\\\","
+         "\\\"maxReceiveCount"
+         "\\\":3}\"",
+         "#InvalidParameterValue"},
+        {"\"RedrivePolicy\":\"{\\\"deadLetterTargetArn\\\":\\\"a:x.fifo\\\","
+         "\\\"maxReceiveCount"
+         "\\\":3}\"",
+         "#InvalidParameterValue"},
+        {"\"RedrivePolicy\":\"{\\\"deadLetterTargetArn\\\":\\\"a:dead\\\","
+         "\\\"maxReceiveCount"
+         "\\\":1001}\"",
+         "#InvalidParameterValue"},
+    };
+    struct rig r;
+    char body[512];
+    rig_init(&r);
+    create(&r, "jobs", "");
+    create(&r, "dead", "");
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        snprintf(body, sizeof(body), "{\"QueueUrl\":\"jobs\",\"Attributes\":{%s}}",
+                 cases[i][0]);
+        assert_has(rig_json(&r, "SetQueueAttributes", body), cases[i][1]);
+    }
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(dead_letters_have_a_queue)
+{
+    static const char policy[] =
+        "\"RedrivePolicy\":\"{\\\"deadLetterTargetArn\\\":\\\"arn:x:"
+        "dead\\\",\\\"maxReceiveCount\\\":\\\"7\\\"}\"";
+    struct rig r;
+    rig_init(&r);
+    create(&r, "dead", "");
+    create(&r, "jobs", policy);
+    create(&r, "jobs", policy);
+    assert_has(
+        rig_json(&r, "CreateQueue",
+                 "{\"QueueName\":\"jobs\",\"Attributes\":{\"RedrivePolicy\":\"\"}}"),
+        "#QueueNameExists");
+    assert_has(
+        rig_form(
+            &r,
+            "Action=GetQueueAttributes&QueueUrl=jobs&AttributeName.1=RedrivePolicy"),
+        "<Value>{&quot;deadLetterTargetArn&quot;:&quot;arn:aws:sqs:us-east-1:"
+        "000000000000:"
+        "dead&quot;,&quot;maxReceiveCount&quot;:7}</Value>");
+    ck_assert_str_eq(
+        rig_json(&r, "ListDeadLetterSourceQueues", "{\"QueueUrl\":\"dead\"}"),
+        "200 {\"queueUrls\":[\"http://localhost:8100/000000000000/jobs\"]}");
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(queues_are_listed_by_pages)
+{
+    struct rig r;
+    rig_init(&r);
+    create(&r, "a", "");
+    create(&r, "jobs", "");
+    create(&r, "jobs2", "");
+    create(&r, "june", "");
+    const char *answer =
+        rig_json(&r, "ListQueues", "{\"QueueNamePrefix\":\"j\",\"MaxResults\":2}");
+    assert_has(answer,
+               "/jobs\",\"http://localhost:8100/000000000000/jobs2\"],\"NextToken\":"
+               "\"jobs2\"}");
+    assert_has(
+        rig_json(
+            &r, "ListQueues",
+            "{\"QueueNamePrefix\":\"j\",\"MaxResults\":2,\"NextToken\":\"jobs2\"}"),
+        "[\"http://localhost:8100/000000000000/june\"]}");
+    r.id = "few";
+    r.secret = "secret2";
+    ck_assert_ptr_null(strstr(rig_json(&r, "ListQueues", "{}"), "/a\""));
+    assert_has(rig_form(&r, "Action=ListQueues"),
+               "<ListQueuesResult><QueueUrl>http://localhost:8100/000000000000/jobs</"
+               "QueueUrl>");
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(a_key_does_what_it_may)
+{
+    static const struct {
+        const char *action, *body, *status;
+    } cases[] = {
+        {"SendMessage", "{\"QueueUrl\":\"jobs\",\"MessageBody\":\"x\"}", "200"},
+        {"SendMessage", "{\"QueueUrl\":\"june\",\"MessageBody\":\"x\"}", "403"},
+        {"GetQueueAttributes", "{\"QueueUrl\":\"june\"}", "200"},
+        {"GetQueueUrl", "{\"QueueName\":\"other\"}", "403"},
+        {"ReceiveMessage", "{\"QueueUrl\":\"jobs\"}", "403"},
+        {"PurgeQueue", "{\"QueueUrl\":\"jobs\"}", "403"},
+        {"CreateQueue", "{\"QueueName\":\"jobs\"}", "403"},
+        {"StartMessageMoveTask", "{\"SourceArn\":\"jobs\"}", "403"},
+    };
+    struct rig r;
+    rig_init(&r);
+    create(&r, "jobs", "");
+    create(&r, "june", "");
+    r.id = "few";
+    r.secret = "secret2";
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        const char *answer = rig_json(&r, cases[i].action, cases[i].body);
+        ck_assert_msg(strncmp(answer, cases[i].status, 3) == 0, "%s: %s",
+                      cases[i].action, answer);
+    }
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(the_url_is_the_way_by_which_the_client_came)
+{
+    struct rig r;
+    rig_init(&r);
+    create(&r, "jobs", "");
+    struct bytes request =
+        rig_sign(&r, "/",
+                 "content-type: application/x-amz-json-1.0\r\nx-amz-target: "
+                 "AmazonSQS.GetQueueUrl\r\n"
+                 "x-forwarded-proto: https\r\n",
+                 LITERAL("{\"QueueName\":\"jobs\"}"));
+    assert_has(rig_send(&r, slice_of(request.data, request.size)),
+               "{\"QueueUrl\":\"https://localhost:8100/000000000000/jobs\"}");
+    bytes_fini(&request);
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(move_tasks)
+{
+    struct rig r;
+    char body[256];
+    rig_init(&r);
+    create(&r, "dead", "");
+    assert_has(rig_json(&r, "StartMessageMoveTask", "{\"SourceArn\":\"a:dead\"}"),
+               "400 {\"__type\":\"com.amazonaws.sqs#InvalidParameterValueException\"");
+    assert_has(rig_json(&r, "StartMessageMoveTask", "{\"SourceArn\":\"a:none\"}"),
+               "404 {\"__type\":\"com.amazonaws.sqs#ResourceNotFoundException\"");
+    create(&r, "jobs",
+           "\"RedrivePolicy\":\"{\\\"deadLetterTargetArn\\\":\\\"a:dead\\\","
+           "\\\"maxReceiveCount\\\":1}\"");
+    ck_assert_str_eq(rig_json(&r, "ListMessageMoveTasks", "{\"SourceArn\":\"a:dead\"}"),
+                     "200 {}");
+    const char *started = rig_json(&r, "StartMessageMoveTask",
+                                   "{\"SourceArn\":\"a:dead\",\"DestinationArn\":\"a:"
+                                   "jobs\",\"MaxNumberOfMessagesPerSecond\":9}");
+    snprintf(body, sizeof(body), "{\"TaskHandle\":\"%s\"}",
+             rig_between(&r, started, "TaskHandle\":\"", "\""));
+    assert_has(rig_json(&r, "StartMessageMoveTask", "{\"SourceArn\":\"a:dead\"}"),
+               "#InvalidParameterValueException");
+    assert_has(
+        rig_json(&r, "ListMessageMoveTasks", "{\"SourceArn\":\"a:dead\"}"),
+        "\"Status\":\"RUNNING\",\"SourceArn\":\"arn:aws:sqs:us-east-1:000000000000:"
+        "dead\","
+        "\"DestinationArn\":\"arn:aws:sqs:us-east-1:000000000000:jobs\","
+        "\"MaxNumberOfMessagesPerSecond\":9,\"ApproximateNumberOfMessagesMoved\":0,"
+        "\"ApproximateNumberOfMessagesToMove\":0,\"StartedTimestamp\":1797510300000}]"
+        "}");
+    ck_assert_str_eq(rig_json(&r, "CancelMessageMoveTask", body),
+                     "200 {\"ApproximateNumberOfMessagesMoved\":0}");
+    assert_has(rig_json(&r, "CancelMessageMoveTask", body),
+               "#ResourceNotFoundException");
+    assert_has(rig_json(&r, "CancelMessageMoveTask", "{\"TaskHandle\":\"x\"}"),
+               "#InvalidParameterValueException");
+    rig_fini(&r);
+}
+END_TEST
+
+Suite *
+suite_queues(void)
+{
+    const TTest *const tests[] = {a_new_queue_has_the_services_defaults,
+                                  queue_attributes_are_checked,
+                                  dead_letters_have_a_queue,
+                                  queues_are_listed_by_pages,
+                                  a_key_does_what_it_may,
+                                  the_url_is_the_way_by_which_the_client_came,
+                                  move_tasks};
+    return suite_of("queues", tests, COUNT_OF(tests));
+}

@@ -1,0 +1,183 @@
+/* Tests of protocol/sqs/input and the door itself: what is no request, and what the
+ * core may answer. */
+#include "rpc/error.h"
+#include "tests/unit/protocol/sqs/rig.h"
+
+static void
+assert_has(const char *answer, const char *part)
+{
+    ck_assert_msg(strstr(answer, part) != NULL, "no %s in %s", part, answer);
+}
+
+START_TEST(what_is_no_request)
+{
+    static const char *const bodies[] = {
+        "",
+        "[]",
+        "null",
+        "{",
+        "{\"QueueNamePrefix\":1}",
+        "{} {}",
+        "{\"QueueNamePrefix\":\"\xff\"}",
+        "{\"MaxResults\":1.5}",
+        "{\"AttributeNames\":{}}",
+        "{\"AttributeNames\":[1]}",
+        "{\"Entries\":{}}",
+        "{\"MessageAttributes\":[]}",
+        "{\"MessageAttributes\":{\"a\":1}}",
+    };
+    struct rig r;
+    rig_init(&r);
+    for (size_t i = 0; i < COUNT_OF(bodies); i++)
+        assert_has(rig_json(&r, "ListQueues", bodies[i]),
+                   "400 {\"__type\":\"com.amazonaws.sqs#SerializationException\"");
+    char *deep = repeat("{\"a\":", 10000);
+    assert_has(rig_json(&r, "ListQueues", deep), "#SerializationException");
+    mem_free(deep);
+    assert_has(rig_json(&r, "AddPermission", "{}"), "#InvalidAction");
+    assert_has(rig_json(&r, "", "{}"), "#InvalidAction");
+    assert_has(rig_form(&r, "Action=TagQueue"), "<Code>InvalidAction</Code>");
+    assert_has(rig_form(&r, ""), "<Code>InvalidAction</Code>");
+    assert_has(rig_form(&r, "Action=ListQueues&QueueNamePrefix=%ff"),
+               "<Code>InvalidParameterValue");
+    assert_has(rig_form(&r, "Action=ListQueues&QueueNamePrefix=%"),
+               "<Code>InvalidParameterValue");
+    assert_has(rig_form(&r, "Action=ReceiveMessage"), "<Code>MissingParameter</Code>");
+    assert_has(rig_form(&r, "Action=ReceiveMessage&QueueUrl=x&MaxNumberOfMessages=ten"),
+               "<Code>InvalidParameterValue</Code>");
+    rig_fini(&r);
+}
+END_TEST
+
+/* Nulls and unknown members mean nothing, and keys may be escaped. */
+START_TEST(what_means_nothing_is_ignored)
+{
+    struct rig r;
+    rig_init(&r);
+    ck_assert_str_eq(
+        rig_json(&r, "ListQueues",
+                 " {\"QueueNamePrefix\":null,\"x\":[[{\"y\":1}]],\"Entries\":[],"
+                 "\"\\u004daxResults\":1000.0} "),
+        "200 {}");
+    assert_has(rig_json(&r, "ListQueues", "{\"\\u004daxResults\":1001}"),
+               "#InvalidParameterValueException");
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(crowds_are_counted_and_not_kept)
+{
+    struct rig r;
+    struct bytes body = {0};
+    rig_init(&r);
+    ck_assert_int_eq(rig_json(&r, "CreateQueue", "{\"QueueName\":\"jobs\"}")[0], '2');
+    bytes_put_text(
+        &body, "{\"QueueUrl\":\"jobs\",\"MessageBody\":\"x\",\"MessageAttributes\":{");
+    for (int i = 0; i < 30000; i++)
+        bytes_printf(&body, "%s\"a%d\":{\"DataType\":\"String\",\"StringValue\":\"x\"}",
+                     i == 0 ? "" : ",", i);
+    bytes_put_text(&body, "}}");
+    assert_has(rig_json(&r, "SendMessage", text_of(&body)), "at most 10 attributes");
+    bytes_clear(&body);
+    bytes_put_text(&body, "Action=SendMessageBatch&QueueUrl=jobs");
+    for (int i = 0; i < 1000; i++)
+        bytes_printf(&body, "&SendMessageBatchRequestEntry.%d.Id=a%d", 1000 - i, i);
+    assert_has(rig_form(&r, text_of(&body)), "TooManyEntriesInBatchRequest");
+    bytes_clear(&body);
+    bytes_put_text(&body, "Action=ListQueues");
+    for (int i = 0; i < 3000; i++)
+        bytes_put_text(&body, "&a=");
+    assert_has(rig_form(&r, text_of(&body)), "too many parameters");
+    bytes_fini(&body);
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(codes_of_the_core_have_names)
+{
+    static const struct {
+        uint16_t code;
+        const char *answer;
+    } cases[] = {
+        {FAILURE_NO_QUEUE, "400 {\"__type\":\"com.amazonaws.sqs#QueueDoesNotExist\""},
+        {FAILURE_PURGED, "403 {\"__type\":\"com.amazonaws.sqs#PurgeQueueInProgress\""},
+        {FAILURE_QUEUE_FULL, "403 {\"__type\":\"com.amazonaws.sqs#RequestThrottled\""},
+        {FAILURE_PAUSED, "400 {\"__type\":\"com.amazonaws.sqs#UnsupportedOperation\""},
+        {FAILURE_NO_ROOM, "503 {\"__type\":\"com.amazonaws.sqs#ServiceUnavailable\""},
+    };
+    struct rig r;
+    rig_init(&r);
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        r.core.refuses = cases[i].code;
+        assert_has(rig_json(&r, "PurgeQueue", "{\"QueueUrl\":\"jobs\"}"),
+                   cases[i].answer);
+    }
+    r.core.refuses = FAILURE_NO_QUEUE;
+    assert_has(
+        rig_form(&r, "Action=PurgeQueue&QueueUrl=jobs"),
+        "<Error><Type>Sender</Type><Code>AWS.SimpleQueueService.NonExistentQueue</Code>"
+        "<Message>The specified queue does not exist.</Message><Detail/></Error>");
+    rig_fini(&r);
+}
+END_TEST
+
+/* The leader is gone while a receive waits: nobody can say more than "again". */
+START_TEST(a_lost_core_is_told_in_the_clients_protocol)
+{
+    struct rig r;
+    rig_init(&r);
+    ck_assert_int_eq(rig_json(&r, "CreateQueue", "{\"QueueName\":\"jobs\"}")[0], '2');
+    ck_assert_str_eq(
+        rig_form(&r, "Action=ReceiveMessage&QueueUrl=jobs&WaitTimeSeconds=20"), "");
+    struct parcel *close = mem_calloc(1, sizeof *close);
+    close->kind = PARCEL_CLOSE;
+    close->conn = 42;
+    http_conn_deliver(r.conn, close, &r.io);
+    assert_has(text_of(&r.out), "HTTP/1.1 503 ");
+    assert_has(text_of(&r.out), "<Type>Receiver</Type><Code>ServiceUnavailable</Code>");
+    rig_fini(&r);
+}
+END_TEST
+
+/* Whichever allocation fails that a client can size. */
+START_TEST(without_memory_nothing_is_done)
+{
+    static const char *const cases[][2] = {
+        {"SendMessage", "{\"QueueUrl\":\"jobs\",\"MessageBody\":\"x\"}"},
+        {"ReceiveMessage", "{\"QueueUrl\":\"jobs\"}"},
+        {"SetQueueAttributes",
+         "{\"QueueUrl\":\"jobs\",\"Attributes\":{\"DelaySeconds\":\"0\"}}"},
+        {"ListQueues", "{}"},
+    };
+    struct rig r;
+    rig_init(&r);
+    ck_assert_int_eq(rig_json(&r, "CreateQueue", "{\"QueueName\":\"jobs\"}")[0], '2');
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        bool has_failed = true;
+        for (uint64_t nth = 1; has_failed; nth++) {
+            size_t count = r.core.queues[0].count;
+            r.is_swept = true;
+            mem_fail_at(nth);
+            const char *answer = rig_json(&r, cases[i][0], cases[i][1]);
+            has_failed = mem_fail_at(0) >= nth;
+            ck_assert_msg(answer[0] == (has_failed ? '5' : '2'), "%s: %s", cases[i][0],
+                          answer);
+            ck_assert(!has_failed || r.core.queues[0].count == count);
+            ck_assert_uint_lt(nth, 20);
+        }
+    }
+    rig_fini(&r);
+}
+END_TEST
+
+Suite *
+suite_requests(void)
+{
+    const TTest *const tests[] = {what_is_no_request,
+                                  what_means_nothing_is_ignored,
+                                  crowds_are_counted_and_not_kept,
+                                  codes_of_the_core_have_names,
+                                  a_lost_core_is_told_in_the_clients_protocol,
+                                  without_memory_nothing_is_done};
+    return suite_of("requests", tests, COUNT_OF(tests));
+}

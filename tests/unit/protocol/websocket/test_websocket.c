@@ -1,0 +1,194 @@
+/* Tests of protocol/websocket/websocket: a connection from its first byte to its last, without
+ * a socket. */
+#include "protocol/websocket/websocket.h"
+
+#include "suites.h"
+#include "tests/unit/protocol/sockets.h"
+
+#include <string.h>
+
+#define UPGRADE                                                                        \
+    "GET / HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\nConnection: "          \
+    "Upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: "                      \
+    "dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"
+#define LOGIN                                                                          \
+    "{\"username\":\"u\",\"password\":\"p\",\"role\":\"publisher\","                   \
+    "\"queuetype\":\"distribute\"}"
+
+static struct sockets sockets;
+static struct bytes in;
+static struct bytes out;
+
+static void
+set_up(void)
+{
+    static const struct websocket_options options = {"demo", "", "", {"", ""}};
+    sockets_open(&sockets, websocket_protocol(), &options);
+}
+
+static void
+tear_down(void)
+{
+    sockets_close(&sockets);
+    bytes_fini(&in);
+    bytes_fini(&out);
+}
+
+static void
+put_frame(const char *text)
+{
+    size_t size = strlen(text);
+    ck_assert_uint_lt(size, 126);
+    uint8_t head[] = {0x81, (uint8_t)(0x80 | size), 0, 0, 0, 0}; /* a mask of zeros */
+    bytes_put(&in, head, sizeof(head));
+    bytes_put(&in, text, size);
+}
+
+/* The client sends what was put, step bytes at a time; the broker answers all at once. */
+static bool
+send_in_steps(size_t step)
+{
+    bool goes_on = true;
+    for (size_t at = 0; at < in.size && goes_on; at += step) {
+        size_t size = in.size - at < step ? in.size - at : step;
+        goes_on = sockets_take(&sockets, slice_of(in.data + at, size));
+    }
+    bytes_clear(&in);
+    return goes_on;
+}
+
+static void
+answer(enum parcel_kind kind)
+{
+    struct request *r = sockets_next(&sockets);
+    ck_assert_ptr_nonnull(r);
+    ck_assert_int_eq(r->parcel.kind, kind);
+    ck_assert_uint_eq(r->code, 0);
+    sockets_give(&sockets, &r->parcel);
+}
+
+/* What was said since the last call ends like this. */
+static void
+expect(struct slice end)
+{
+    bytes_clear(&out);
+    sockets_read(&sockets, &out);
+    ck_assert_uint_ge(out.size, end.size);
+    ck_assert_mem_eq(out.data + out.size - end.size, end.data, end.size);
+}
+
+static void
+log_in(size_t step)
+{
+    bytes_put_text(&in, UPGRADE);
+    put_frame(LOGIN);
+    ck_assert(send_in_steps(step));
+    ck_assert(!sockets.stream.is_known);
+    answer(PARCEL_LOGIN);
+    ck_assert(sockets.stream.is_known);
+    expect(slice_from_text("{\"status\":\"Success.\"}"));
+}
+
+START_TEST(a_conversation_may_come_byte_by_byte)
+{
+    static const size_t steps[] = {1, 1000};
+    log_in(steps[_i]);
+    put_frame("{\"body\":\"hello\"}");
+    ck_assert(send_in_steps(steps[_i]));
+    answer(PARCEL_PUBLISH);
+    expect(slice_from_text("{\"status\":\"Success.\"}"));
+}
+END_TEST
+
+START_TEST(who_does_not_wait_for_its_logins_answer_has_ended)
+{
+    bytes_put_text(&in, UPGRADE);
+    put_frame(LOGIN);
+    put_frame("{\"body\":\"hello\"}");
+    ck_assert(!send_in_steps(1000));
+    ck_assert_int_eq(sockets.stream.ending, ENDING_SILENT);
+}
+END_TEST
+
+START_TEST(a_queue_that_is_not_there_is_refused_in_http)
+{
+    bytes_put_text(&in, "GET / HTTP/1.1\r\nHost: no.queue.example\r\n\r\n");
+    ck_assert(!send_in_steps(1000));
+    bytes_clear(&out);
+    sockets_read(&sockets, &out);
+    ck_assert_mem_eq(out.data, "HTTP/1.1 400", 12);
+}
+END_TEST
+
+START_TEST(last_words_are_close_frames)
+{
+    log_in(1000);
+    sockets.protocol->end(&sockets.stream, FAREWELL_TOO_SLOW);
+    ck_assert_int_eq(sockets.stream.ending, ENDING_REFUSED);
+    expect(slice_of("\x88\x02\x03\xf0", 4));
+}
+END_TEST
+
+START_TEST(a_silent_client_is_pinged)
+{
+    log_in(1000);
+    sockets.protocol->turn(&sockets.stream);
+    ck_assert_uint_eq(output_unsent_bytes(&sockets.stream.out), 0);
+    ck_assert_uint_eq(sockets.stream.due_ms, 31000);
+    sockets.turn.now_ms = 31000;
+    sockets.protocol->turn(&sockets.stream);
+    expect(slice_of("\x89\x00", 2));
+    ck_assert_uint_eq(sockets.stream.due_ms, 61000);
+}
+END_TEST
+
+/* A client that logs in, gets a message and publishes one, as far as it comes. */
+static void
+converse(void)
+{
+    struct delivery *d = mem_calloc(1, sizeof(*d));
+    *d = (struct delivery){.parcel = {.kind = PARCEL_DELIVERY, .conn = 5},
+                           .body = blob_copy(slice_from_text("hello")),
+                           .fields.body_size = 5,
+                           .fields.type = 1};
+    struct request *r;
+    bytes_put_text(&in, UPGRADE);
+    put_frame(LOGIN);
+    (void)send_in_steps(1000);
+    while ((r = sockets_next(&sockets)) != NULL)
+        sockets_give(&sockets, &r->parcel);
+    sockets_give(&sockets, &d->parcel);
+    put_frame("{\"body\":\"hello\"}");
+    (void)send_in_steps(1000);
+}
+
+START_TEST(without_memory_the_connection_ends)
+{
+    bool has_failed = true;
+    for (uint64_t nth = 1; has_failed; nth++) {
+        mem_fail_at(nth);
+        converse();
+        has_failed = mem_fail_at(0) >= nth;
+        ck_assert((sockets.stream.ending == ENDING_NONE) == !has_failed);
+        tear_down();
+        set_up();
+        ck_assert_uint_lt(nth, 30);
+    }
+}
+END_TEST
+
+Suite *
+suite_door(void)
+{
+    Suite *s = suite_create("door");
+    TCase *t = tcase_create("door");
+    tcase_add_checked_fixture(t, set_up, tear_down);
+    tcase_add_loop_test(t, a_conversation_may_come_byte_by_byte, 0, 2);
+    tcase_add_test(t, who_does_not_wait_for_its_logins_answer_has_ended);
+    tcase_add_test(t, a_queue_that_is_not_there_is_refused_in_http);
+    tcase_add_test(t, last_words_are_close_frames);
+    tcase_add_test(t, a_silent_client_is_pinged);
+    tcase_add_test(t, without_memory_the_connection_ends);
+    suite_add_tcase(s, t);
+    return s;
+}
