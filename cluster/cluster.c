@@ -80,7 +80,7 @@ take_guest(struct cluster *c, const struct frame_hello *hello)
         hello->cluster_address[0] == '\0' || c->peer_count == LIMIT_PEERS)
         return NULL;
     memcpy(guest.address, hello->cluster_address, sizeof guest.address);
-    log_event(LOG_INFO, "peer.guest",
+    log_event(LOG_INFO, "peer.provisional",
               "peer=%" PRIu64 " address=%s members_index=%" PRIu64, guest.id,
               log_quote(guest.address), hello->members_index);
     add_peer(c, &guest);

@@ -137,12 +137,12 @@ on_closed(void *ctx, const struct link_end *end)
     uint64_t peer = il->peer;
 
     if (peer != 0) {
-        log_limited(end->was_cut ? LOG_INFO : LOG_WARN, "peer.hung_up",
+        log_limited(end->was_cut ? LOG_INFO : LOG_WARN, "peer.disconnected",
                     "peer=%" PRIu64 " from=%s cause=%s", peer, il->from,
                     log_quote(end->text));
     } else if (end->was_cut) {
         /* A knock, a port scan: nothing was asked of us. */
-        log_event(LOG_DEBUG, "cluster.knock", "from=%s", il->from);
+        log_event(LOG_DEBUG, "peer.closed_before_handshake", "from=%s", il->from);
     } else {
         log_limited(LOG_WARN, "cluster.refused", "from=%s cause=%s consequence=closed",
                     il->from, log_quote(end->text));

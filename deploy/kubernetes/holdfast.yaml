@@ -18,12 +18,12 @@ data:
     cluster-ca = /etc/holdfast/cluster/ca.pem
     cluster-cert = /etc/holdfast/cluster/node@ID@.pem
     cluster-key = /etc/holdfast/cluster/node@ID@.key
-    client-listen = 0.0.0.0:9443
-    client-cert = /etc/holdfast/client/tls.crt
-    client-key = /etc/holdfast/client/tls.key
+    websocket-listen = 0.0.0.0:9443
+    tls-cert = /etc/holdfast/client/tls.crt
+    tls-key = /etc/holdfast/client/tls.key
     queue-domain = q.example.net
     drain-secs = 15
-    http-listen = 0.0.0.0:9463
+    metrics-listen = 0.0.0.0:9463
     control-socket = /run/holdfast/control.sock
     log-format = json
 ---

@@ -51,12 +51,12 @@ groups:
           summary: Node {{ $labels.peer }} is {{ $value }} entries behind
           description: It cannot take over, and counts for no majority. Its disk or its network is too slow, or it loads a snapshot.
 
-      - alert: HoldfastNodesDiffer
-        expr: increase(holdfast_raft_differences_total[1h]) > 0
+      - alert: HoldfastStateMismatch
+        expr: increase(holdfast_raft_hash_mismatches_total[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} and another Holdfast node have applied different entries"
-          description: A defect of memory, of a disk, or of Holdfast. chain.differs in the log says who; what a majority contradicts sets its data aside and gets all anew (log.conflict). Keep that aside folder, and examine the machine.
+          description: A defect of memory, of a disk, or of Holdfast. state.hash_mismatch in the log says who; what a majority contradicts sets its data aside and gets all anew (raft.conflict). Keep that aside folder, and examine the machine.
 
       - alert: HoldfastRestartLoop
         expr: changes(process_start_time_seconds{job="holdfast"}[15m]) > 2
@@ -164,7 +164,7 @@ groups:
           description: At its limit publishers are refused with 210 or 211.
 
       - alert: HoldfastMemoryNearlyFull
-        expr: sum by (instance) (holdfast_queue_bytes) / on (instance) holdfast_memory_messages_limit_bytes > 0.8 or holdfast_memory_short == 1
+        expr: sum by (instance) (holdfast_queue_bytes) / on (instance) holdfast_memory_messages_limit_bytes > 0.8 or holdfast_memory_pressure == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -197,32 +197,32 @@ groups:
           description: It is full or paused. What leaves the archive before it has caught up is lost to it.
 
       - alert: HoldfastSubscriptionMissed
-        expr: sum(increase(holdfast_notices_total{action="subscription.missed"}[15m])) > 0
+        expr: sum(increase(holdfast_notifications_total{action="subscription.missed"}[15m])) > 0
         labels: {severity: critical}
         annotations:
           summary: A subscription has missed messages for good
-          description: They left the archive while it was behind. holdfastctl notices says which one, and how many.
+          description: They left the archive while it was behind. holdfastctl notifications says which one, and how many.
 
-      - alert: HoldfastArchiveShed
-        expr: sum(increase(holdfast_notices_total{action="archive.shed"}[15m])) > 0
+      - alert: HoldfastArchiveTrimmed
+        expr: sum(increase(holdfast_notifications_total{action="archive.trimmed"}[15m])) > 0
         labels: {severity: warning}
         annotations:
           summary: Archives have lost their oldest messages to full disks
-          description: Replays reach less far back than archive-days. holdfastctl notices says how far.
+          description: Replays reach less far back than archive-days. holdfastctl notifications says how far.
 
-      - alert: HoldfastRunEnded
-        expr: sum(increase(holdfast_notices_total{action="run.end"}[15m])) > 0
+      - alert: HoldfastTaskEnded
+        expr: sum(increase(holdfast_notifications_total{action="task.end"}[15m])) > 0
         labels: {severity: info}
         annotations:
           summary: A redrive, move or replay has ended
-          description: holdfastctl notices says which one, and how.
+          description: holdfastctl notifications says which one, and how.
 
-      - alert: HoldfastRunFailed
-        expr: sum by (queue) (increase(holdfast_queue_runs_failed_total[15m])) > 0
+      - alert: HoldfastTaskFailed
+        expr: sum by (queue) (increase(holdfast_queue_tasks_failed_total[15m])) > 0
         labels: {severity: warning}
         annotations:
           summary: A redrive, move or replay of {{ $labels.queue }} has failed
-          description: holdfastctl notices says why, and how far it came.
+          description: holdfastctl notifications says why, and how far it came.
 
       - alert: HoldfastAuditFlooded
         expr: sum(increase(holdfast_events_dropped_total[1h])) > 1000

@@ -1,7 +1,7 @@
 # An example: scrape three Holdfast nodes and load the alert rules beside this file.
 #
-# http-listen is on loopback by default. Either run Prometheus (or an agent of it) on each
-# node, or give http-listen an address of a network that only the monitoring reaches: there
+# metrics-listen is on loopback by default. Either run Prometheus (or an agent of it) on each
+# node, or give metrics-listen an address of a network that only the monitoring reaches: there
 # is no login, and queue names can be read there.
 global:
   scrape_interval: 15s

@@ -6,7 +6,7 @@
  *   log/N.seg        segments of the record stream
  *   snapshots/       INDEX-TERM.snap, chunked
  *   reserve-N        room for the time when the disk is full
- *   aside-DATE/      log and snapshots that were found damaged, kept for people
+ *   quarantine-DATE/      log and snapshots that were found damaged, kept for people
  *
  * man/holdfast-files.5 has the bytes. The core thread plans where each record goes and
  * calls the operations; the writer thread writes the log; the syncer thread syncs it;
@@ -35,7 +35,7 @@ struct disk;
 
 #define DISK_ASIDES_MAX       8
 #define DISK_ASIDES_PER_HOUR  3
-#define DISK_ASIDE_NAME_BYTES 40
+#define DISK_ASIDE_NAME_BYTES 48
 
 /* What went wrong, for the log line: names the file and, for damage, the offset. The
  * rest is about damage (ST_CORRUPT). */
@@ -103,7 +103,7 @@ enum status disk_distrust(struct disk *d);  /* is_rejoining from now on; durable
 /* Where the last read that gave ST_CORRUPT found damage; borrowed. */
 const struct disk_error *disk_damage(const struct disk *d);
 
-/* Moves log and snapshots of a closed directory into aside-DATE, beside a file that
+/* Moves log and snapshots of a closed directory into quarantine-DATE, beside a file that
  * says why; ret_name is its name. The next open finds an empty log that waits for the
  * other members (disk_is_rejoining). Term and vote stay; nothing is ever removed. Ends
  * half-way: the next open finishes it. Of options: dir, node_id, cluster_id, sys.

@@ -319,7 +319,7 @@ enum status disk_finish_aside(struct disk *d,
 bool disk_aside_parse(const char *name, int64_t *ret_time);
 enum status
 disk_check_asides(struct disk *d, bool is_hourly, struct disk_error *e) MUST_USE;
-/* "aside" with why and the small files; then its name by date. */
+/* "quarantine" with why and the small files; then its name by date. */
 enum status
 disk_make_aside(struct disk *d, const char *why, struct disk_error *e) MUST_USE;
 enum status disk_name_aside(struct disk *d,

@@ -1,10 +1,10 @@
 /* Setting a damaged log aside, so that the node can come back as one that has lost
  * everything and knows it (GATE_STRICT).
  *
- *   1  aside/ is made, with why, and copies of boot and meta
+ *   1  quarantine/ is made, with why, and copies of boot and meta
  *   2  meta: moving                 from here on every open finishes it
- *   3  log and snapshots go into aside/
- *   4  aside/ becomes aside-DATE/
+ *   3  log and snapshots go into quarantine/
+ *   4  quarantine/ becomes quarantine-DATE/
  *   5  an empty log, empty snapshots, boot as after a crash of the machine
  *   6  meta: waiting                until the restart gate opens
  *
@@ -47,12 +47,12 @@ exists(int dir_fd, const char *name)
     return fstatat(dir_fd, name, &stat, AT_SYMLINK_NOFOLLOW) == 0;
 }
 
-/* "aside-20261130T120000Z" and, when that was taken, "-2" and so on after it. */
+/* "quarantine-20261130T120000Z" and, when that was taken, "-2" and so on after it. */
 bool
 disk_aside_parse(const char *name, int64_t *ret_time)
 {
     struct tm tm = {0};
-    if (strncmp(name, "aside-", 6) != 0)
+    if (strncmp(name, "quarantine-", 11) != 0)
         return false;
     const char *end = strptime(name + 6, "%Y%m%dT%H%M%SZ", &tm);
     if (end == NULL || (*end != 0 && *end != '-'))
@@ -153,7 +153,7 @@ write_why(struct disk *d, int to_fd, const char *why)
                         "This log was set aside; the node went on without it.\n"
                         "date: %s\nnode: %" PRIu64 "\nversion: %s\nreason: %.640s\n",
                         date, d->node_id, version_text(), why);
-    (void)disk_replace_file(&d->sys, to_fd, "why", text, (size_t)size);
+    (void)disk_replace_file(&d->sys, to_fd, "reason", text, (size_t)size);
     for (size_t i = 0; i < sizeof copied / sizeof copied[0]; i++)
         copy_small(d, to_fd, copied[i]);
 }
@@ -166,11 +166,11 @@ disk_name_aside(struct disk *d,
 {
     char name[DISK_ASIDE_NAME_BYTES];
     struct tm tm = now_utc();
-    strftime(name, sizeof name, "aside-%Y%m%dT%H%M%SZ", &tm);
+    strftime(name, sizeof name, "quarantine-%Y%m%dT%H%M%SZ", &tm);
     size_t size = strlen(name);
     for (unsigned i = 2; exists(d->dir_fd, name) && i <= SUFFIX_MAX; i++)
         snprintf(name + size, sizeof name - size, "-%u", i);
-    if (d->sys.renameat(d->dir_fd, "aside", d->dir_fd, name) != 0 ||
+    if (d->sys.renameat(d->dir_fd, "quarantine", d->dir_fd, name) != 0 ||
         d->sys.fsync(d->dir_fd) != 0)
         return fail(d, e, "renaming");
     memcpy(ret_name, name, sizeof name);
@@ -181,11 +181,11 @@ disk_name_aside(struct disk *d,
 static enum status
 move_away(struct disk *d, char ret_name[DISK_ASIDE_NAME_BYTES], struct disk_error *e)
 {
-    int fd = openat(d->dir_fd, "aside", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = openat(d->dir_fd, "quarantine", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT)
         return ST_OK; /* it has its name already */
     if (fd < 0)
-        return fail(d, e, "aside");
+        return fail(d, e, "quarantine");
     int rv = 0;
     for (size_t i = 0; rv == 0 && i < sizeof moved / sizeof moved[0]; i++) {
         rv = d->sys.renameat(d->dir_fd, moved[i], fd, moved[i]);
@@ -222,26 +222,27 @@ disk_finish_aside(struct disk *d,
     return ST_OK;
 }
 
-/* Step 1. An "aside" that holds a log already is not ours to fill. */
+/* Step 1. An "quarantine" that holds a log already is not ours to fill. */
 enum status
 disk_make_aside(struct disk *d, const char *why, struct disk_error *e)
 {
     char name[DISK_ASIDE_NAME_BYTES];
     enum status st = ST_OK;
-    if (exists(d->dir_fd, "aside/log") || exists(d->dir_fd, "aside/snapshots"))
+    if (exists(d->dir_fd, "quarantine/log") ||
+        exists(d->dir_fd, "quarantine/snapshots"))
         st = disk_name_aside(d, name, e);
     if (st != ST_OK)
         return st;
-    if (d->sys.mkdirat(d->dir_fd, "aside", 0700) != 0 && errno != EEXIST)
-        return fail(d, e, "aside");
-    int fd = openat(d->dir_fd, "aside", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (d->sys.mkdirat(d->dir_fd, "quarantine", 0700) != 0 && errno != EEXIST)
+        return fail(d, e, "quarantine");
+    int fd = openat(d->dir_fd, "quarantine", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
-        return fail(d, e, "aside");
+        return fail(d, e, "quarantine");
     write_why(d, fd, why);
     int rv = d->sys.fsync(fd);
     if (rv == 0)
         rv = d->sys.fsync(d->dir_fd);
-    st = rv == 0 ? ST_OK : fail(d, e, "aside");
+    st = rv == 0 ? ST_OK : fail(d, e, "quarantine");
     close(fd);
     return st;
 }

@@ -226,7 +226,7 @@ settle_tail(struct disk *d, struct disk_scan *s)
     struct disk_segment *segment = &s->segments[s->tail];
     disk_segment_name(segment->number, name);
     if (s->is_torn)
-        log_event(LOG_WARN, "log.tail_cut",
+        log_event(LOG_WARN, "raft.tail_truncated",
                   "segment=%s offset=%" PRIu64 " last_index=%" PRIu64
                   " consequence=continuing",
                   name, s->tail_offset, s->first + s->count - 1);
@@ -310,7 +310,7 @@ disk_settle_found(struct disk *d, struct disk_scan *s, struct disk_error *e)
     unlinkat(d->snap_fd, disk_temporary_name(false), 0);
     unlinkat(d->snap_fd, disk_temporary_name(true), 0);
     if (is_discarded)
-        log_event(LOG_WARN, "log.discarded",
+        log_event(LOG_WARN, "raft.discarded",
                   "first_index=%" PRIu64 " last_index=%" PRIu64 " snapshot=%" PRIu64
                   " consequence=continuing",
                   s->first, s->first + s->count - 1, d->rlog.found.snapshot.index);

@@ -204,7 +204,7 @@ static int
 create_copy_directory(struct disk *d)
 {
     int fd = -1;
-    int parent_fd = openat(d->dir_fd, "aside", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int parent_fd = openat(d->dir_fd, "quarantine", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (parent_fd < 0)
         return -1;
     if (d->sys.mkdirat(parent_fd, "log", 0700) == 0 && d->sys.fsync(parent_fd) == 0)

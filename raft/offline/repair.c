@@ -323,8 +323,8 @@ keep_all(struct disk *d,
     enum status st = disk_check_asides(d, false, e);
     if (st == ST_OK)
         st = disk_make_aside(d, m->why, e);
-    if (st == ST_OK && (keep_folder(d, d->log_fd, "aside/log", written) != 0 ||
-                        keep_folder(d, d->snap_fd, "aside/snapshots", "") != 0))
+    if (st == ST_OK && (keep_folder(d, d->log_fd, "quarantine/log", written) != 0 ||
+                        keep_folder(d, d->snap_fd, "quarantine/snapshots", "") != 0))
         st = fail(d, e, "copying");
     return st == ST_OK ? disk_name_aside(d, ret_aside, e) : st;
 }

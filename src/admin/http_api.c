@@ -203,14 +203,15 @@ read_watch(struct http_exchange *x, struct slice rest, struct inquiry *q)
     struct slice last = http_header(x->request, "last-event-id");
     int64_t after = 0;
     q->form = INQUIRY_WATCH;
-    q->stream = is(rest, "/audit")     ? "audit"
-                : is(rest, "/notices") ? "notices"
-                                       : OVERVIEW;
+    q->stream = is(rest, "/audit")           ? "audit"
+                : is(rest, "/notifications") ? "notifications"
+                                             : OVERVIEW;
     if (rest.size == 0) {
         set_name(q, slice_from_text("overview show"));
         bytes_put_text(&q->text, "{}");
     } else if (strcmp(q->stream, OVERVIEW) == 0) {
-        (void)fail(x, 404, "the streams are watch, watch/audit and watch/notices");
+        (void)fail(x, 404,
+                   "the streams are watch, watch/audit and watch/notifications");
     } else if (last.size > 0 &&
                (json_plain_integer(last, &after) != ST_OK || after < 0)) {
         (void)fail(x, 400, "Last-Event-ID is the number of an event");

@@ -328,7 +328,7 @@ control_open(struct node *n, struct control **ret_control)
     if (error == 0)
         error = uv_listen((uv_stream_t *)&c->listener, 16, accept_cb);
     if (error != 0) {
-        log_event(LOG_ERROR, "control.refused", "socket=%s what=%s", log_quote(path),
+        log_event(LOG_ERROR, "control.refused", "socket=%s detail=%s", log_quote(path),
                   log_quote(uv_strerror(error)));
         uv_close((uv_handle_t *)&c->listener, NULL);
         (void)uv_run(&n->loop, UV_RUN_NOWAIT);

@@ -8,7 +8,7 @@
  *
  * One that takes long sends lines {"progress":{...}} before its answer. An answer with
  * "stream":BYTES is followed by so many bytes and a last line like an answer, with
- * {"whole":true}: without it, the stream was not whole (stream.h).
+ * {"complete":true}: without it, the stream was not whole (stream.h).
  *
  * What a queue's administrator can ask over wss (holdfast-protocol(7)) is asked with
  * {"argv":["admin","ask",REQUEST,"--queue",NAME]}; the reply is in "json". Core thread

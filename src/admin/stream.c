@@ -5,7 +5,7 @@
 
 #include <assert.h>
 
-#define LAST_LINE "{\"exit\":0,\"json\":{\"whole\":true},\"text\":\"\"}\n"
+#define LAST_LINE "{\"exit\":0,\"json\":{\"complete\":true},\"text\":\"\"}\n"
 
 struct control_stream {
     uv_loop_t *loop;

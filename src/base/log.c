@@ -171,12 +171,12 @@ write_line(enum log_level level,
     bool is_cut = size >= RAW_MAX_BYTES;
     append_head(&l, level, event);
     if (left_out > 0)
-        append(&l, l.format == LOG_JSON ? ",\"left_out\":%llu" : " left_out=%llu",
+        append(&l, l.format == LOG_JSON ? ",\"suppressed\":%llu" : " suppressed=%llu",
                (unsigned long long)left_out);
     log_fields_put(&l, slice_of(raw, is_cut ? RAW_MAX_BYTES - 1 : size), is_cut);
     l.room = sizeof(text);
     if (l.is_cut)
-        log_field_put(&l, "cut", "true");
+        log_field_put(&l, "truncated", "true");
     append(&l, l.format == LOG_JSON ? "}" : "");
     text[l.size++] = '\n';
     ssize_t written = write(atomic_load(&settings.fd), text, l.size);

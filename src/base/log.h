@@ -39,11 +39,11 @@ const char *log_format_name(enum log_format format);
 
 /* event: "noun.verb". format makes "key=value key=value"; a value that may hold
  * anything goes through log_quote(). format may be "". A line that would be too long
- * is cut between fields and has cut=true. */
+ * is cut between fields and has truncated=true. */
 void log_event(enum log_level level, const char *event, const char *format, ...)
     PRINTF_LIKE(3, 4);
 /* The same for what a client, a stranger or a peer can cause as often as he likes: what
- * is too much is counted and told later as left_out=N (base/log_limit.h). Takes a lock
+ * is too much is counted and told later as suppressed=N (base/log_limit.h). Takes a lock
  * for a moment. */
 void log_limited(enum log_level level, const char *event, const char *format, ...)
     PRINTF_LIKE(3, 4);

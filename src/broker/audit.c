@@ -283,7 +283,7 @@ audit_run(struct broker *b,
         return;
     begin(b, &d, has_ended ? EVENT_RUN_END : EVENT_RUN_START, q);
     uuid_format(&run->id, id);
-    json_put_string(&d.w, "run", id);
+    json_put_string(&d.w, "task", id);
     if (has_ended && b->actor.kind == ACTOR_CLUSTER)
         take_starter(b->state, &d, run->started_ms);
     json_put_string(&d.w, "kind", run_kind_name(run->kind));

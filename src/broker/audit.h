@@ -46,7 +46,7 @@ void audit_trim(struct broker *b,
                 enum event_action action,
                 uint64_t size_bytes);
 
-/* Dead letters and missed messages: the first notice at once, then one in notice-secs for
+/* Dead letters and missed messages: the first notice at once, then one in notification-interval-secs for
  * all that came meanwhile. Sets the part's timer if there is something to tell. */
 void notices_schedule(struct broker *b, struct part *part);
 /* TIMER_NOTICE. */

@@ -113,7 +113,7 @@ enum status
 broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch) MUST_USE;
 /* The same for a login, for settings (read-only ones too; ST_RANGE: a value outside its
  * range; ST_EXISTS: the key mode changes only
- * while the queue is empty; ST_CONFLICT: a subscription's dead-letters-to never does)
+ * while the queue is empty; ST_CONFLICT: a subscription's dead-letter-queue never does)
  * and for a dead letter that goes back among the waiting ones
  * with its id (ST_NOTFOUND: no such queue, or no such message in its DLQ; ST_CORRUPT:
  * its body is damaged; ST_FULL: no room). */

@@ -15,7 +15,7 @@
 unsigned broker_create_topic(struct broker *b, const struct queue_spec *spec) MUST_USE;
 
 struct subscription_spec {
-    struct queue_spec queue; /* its dead-letters-to does not count */
+    struct queue_spec queue; /* its dead-letter-queue does not count */
     struct slice topic;
     struct filter filter;
     /* It begins with what was accepted from that time on; 0: with the next message. */

@@ -124,7 +124,7 @@ judge(struct opening *o, int rc, struct bytes *why)
         .host = o->target.host,
         .ca = o->target.ca,
         .port = o->target.is_https ? "admin port (admin-listen)"
-                                   : "client port (client-listen)",
+                                   : "client port (websocket-listen)",
         .has_flags = o->target.has_flags,
     };
     if (o->fault.error != X509_V_OK) {

@@ -131,7 +131,7 @@ trust_explain(const struct trust_fault *fault,
         return;
     case X509_V_ERR_CERT_HAS_EXPIRED:
         bytes_put_text(out, "the server's certificate has expired: its operator renews "
-                            "it (client-cert), if the clock of this machine is right");
+                            "it (tls-cert), if the clock of this machine is right");
         return;
     case X509_V_ERR_CERT_NOT_YET_VALID:
         bytes_put_text(out,

@@ -59,24 +59,24 @@ static const struct key KEYS[] = {
     {"initial-cluster", KEY_MEMBERS, offsetof(struct config, initial_cluster), 0, 0,
      true},
     TEXT_KEY("data-dir", data_dir, true),
-    LISTEN_KEY("client-listen", client_listen, true),
+    LISTEN_KEY("websocket-listen", websocket_listen, true),
     {"cluster-listen", KEY_ADDRESS, offsetof(struct config, cluster_listen), 0, 0,
      true},
-    LISTEN_KEY("pull-listen", pull_listen, false),
+    LISTEN_KEY("sqs-listen", sqs_listen, false),
     LISTEN_KEY("admin-listen", admin_listen, false),
-    LISTEN_KEY("pull-tls-listen", pull_tls_listen, false),
+    LISTEN_KEY("sqs-tls-listen", sqs_tls_listen, false),
+    LISTEN_KEY("amqp-anonymous-listen", amqp_anonymous_listen, false),
     LISTEN_KEY("amqp-listen", amqp_listen, false),
-    LISTEN_KEY("amqp-login-listen", amqp_login_listen, false),
     LISTEN_KEY("amqp-tls-listen", amqp_tls_listen, false),
     TEXT_KEY("amqp-client-ca", amqp_client_ca, false),
     NUMBER_KEY("amqp-idle-secs", amqp_idle_secs, 1, 86400, false),
     {"auto-create", KEY_SWITCH, offsetof(struct config, auto_create), 0, 0, false},
-    {"allow-plain", KEY_SWITCH, offsetof(struct config, allow_plain), 0, 0, false},
-    TEXT_KEY("pull-cors-origin", pull_cors_origin, false),
-    TEXT_KEY("http-listen", http_listen, false),
+    {"allow-plaintext", KEY_SWITCH, offsetof(struct config, allow_plain), 0, 0, false},
+    TEXT_KEY("sqs-cors-origin", sqs_cors_origin, false),
+    TEXT_KEY("metrics-listen", metrics_listen, false),
     TEXT_KEY("control-socket", control_socket, false),
-    TEXT_KEY("client-cert", client_cert, true),
-    TEXT_KEY("client-key", client_key, true),
+    TEXT_KEY("tls-cert", client_cert, true),
+    TEXT_KEY("tls-key", client_key, true),
     TEXT_KEY("cluster-ca", cluster_ca, true),
     TEXT_KEY("cluster-cert", cluster_cert, true),
     TEXT_KEY("cluster-key", cluster_key, true),
@@ -89,8 +89,8 @@ static const struct key KEYS[] = {
     TEXT_KEY("region", region, false),
     NUMBER_KEY(
         "network-threads", network_threads, 0, CONFIG_NETWORK_THREADS_MAX, false),
-    NUMBER_KEY("election-ms", election_ms, 100, 60000, false),
-    NUMBER_KEY("heartbeat-ms", heartbeat_ms, 10, 10000, false),
+    NUMBER_KEY("election-timeout-ms", election_ms, 100, 60000, false),
+    NUMBER_KEY("heartbeat-interval-ms", heartbeat_ms, 10, 10000, false),
     NUMBER_KEY("recovery-grace-secs", recovery_grace_secs, 1, 86400, false),
     NUMBER_KEY("drain-secs", drain_secs, 0, 600, false),
     NUMBER_KEY("snapshot-min-bytes", snapshot_min_bytes, 4096, 1ull << 40, false),
@@ -490,12 +490,12 @@ complete_http_listen(struct config *c)
 {
     uint64_t port;
     char text[32];
-    if (c->http_listen == NULL || !config_parse_number(c->http_listen, &port) ||
-        strlen(c->http_listen) > PORT_DIGITS_MAX)
+    if (c->metrics_listen == NULL || !config_parse_number(c->metrics_listen, &port) ||
+        strlen(c->metrics_listen) > PORT_DIGITS_MAX)
         return;
-    (void)snprintf(text, sizeof text, "127.0.0.1:%s", c->http_listen);
-    mem_free(c->http_listen);
-    c->http_listen = config_copy_text(text);
+    (void)snprintf(text, sizeof text, "127.0.0.1:%s", c->metrics_listen);
+    mem_free(c->metrics_listen);
+    c->metrics_listen = config_copy_text(text);
 }
 
 /* Two with one address are one node, and the cluster would wait for the other. */
@@ -539,9 +539,9 @@ check_plain(const struct config *c, char *error, size_t error_size)
         const char *instead;
         unsigned port;
     } plain[] = {
-        {&c->pull_listen, "pull-listen", "pull-tls-listen", 9503},
+        {&c->sqs_listen, "sqs-listen", "sqs-tls-listen", 9503},
+        {&c->amqp_anonymous_listen, "amqp-anonymous-listen", "amqp-tls-listen", 5672},
         {&c->amqp_listen, "amqp-listen", "amqp-tls-listen", 5672},
-        {&c->amqp_login_listen, "amqp-login-listen", "amqp-tls-listen", 5672},
     };
     for (size_t k = 0; k < sizeof plain / sizeof plain[0] && !c->allow_plain; k++) {
         for (size_t i = 0; i < plain[k].listen->count; i++) {
@@ -551,7 +551,7 @@ check_plain(const struct config *c, char *error, size_t error_size)
             (void)snprintf(error, error_size,
                            "%s: %s: %s: without TLS only an address of this "
                            "machine alone will do, as in 127.0.0.1:%u: use "
-                           "%s, or say allow-plain = yes",
+                           "%s, or say allow-plaintext = yes",
                            c->file, plain[k].key, address, plain[k].port,
                            plain[k].instead);
             return ST_INVALID;
@@ -564,14 +564,14 @@ check_plain(const struct config *c, char *error, size_t error_size)
 static enum status
 check_origin(const struct config *c, char *error, size_t error_size)
 {
-    const char *origin = c->pull_cors_origin;
+    const char *origin = c->sqs_cors_origin;
     if (origin == NULL || origin[0] == '\0' || strcmp(origin, "*") == 0)
         return ST_OK;
     const char *host = strstr(origin, "://");
     if (host != NULL && host[3] != '\0' && strpbrk(host + 3, "/ \t,*") == NULL)
         return ST_OK;
     (void)snprintf(error, error_size,
-                   "%s: pull-cors-origin: bad value '%s': one origin is wanted, as in "
+                   "%s: sqs-cors-origin: bad value '%s': one origin is wanted, as in "
                    "https://app.example.net, or *",
                    c->file, origin);
     return ST_INVALID;
@@ -585,9 +585,9 @@ config_complete(struct config *c, char *error, size_t error_size)
         check_origin(c, error, error_size) != ST_OK)
         return ST_INVALID;
     complete_http_listen(c);
-    if (c->http_listen != NULL && !config_is_address(c->http_listen)) {
-        (void)snprintf(error, error_size, "%s: http-listen: bad value '%s'", c->file,
-                       c->http_listen);
+    if (c->metrics_listen != NULL && !config_is_address(c->metrics_listen)) {
+        (void)snprintf(error, error_size, "%s: metrics-listen: bad value '%s'", c->file,
+                       c->metrics_listen);
         return ST_INVALID;
     }
     if (c->control_socket == NULL) {
@@ -598,14 +598,15 @@ config_complete(struct config *c, char *error, size_t error_size)
     set_default(&c->default_queue, "");
     set_default(&c->queue_domain, "");
     set_default(&c->allowed_origins, "");
-    set_default(&c->pull_cors_origin, "");
+    set_default(&c->sqs_cors_origin, "");
     set_default(&c->log_file, "");
     set_default(&c->boot_id_file, CONFIG_BOOT_ID_FILE);
     set_default(&c->instance_type, "self-hosted");
     set_default(&c->region, "local");
     if (c->heartbeat_ms * 3 > c->election_ms) {
         (void)snprintf(error, error_size,
-                       "%s: election-ms must be at least three times heartbeat-ms",
+                       "%s: election-timeout-ms must be at least three times "
+                       "heartbeat-interval-ms",
                        c->file);
         return ST_INVALID;
     }

@@ -25,20 +25,20 @@ struct config {
     char *cluster_token;
     struct rlog_members initial_cluster;
     char *data_dir;
-    struct config_listen client_listen;
-    struct config_listen pull_listen; /* without TLS: of loopback, or allow_plain */
-    struct config_listen pull_tls_listen;
+    struct config_listen websocket_listen;
+    struct config_listen sqs_listen; /* without TLS: of loopback, or allow_plain */
+    struct config_listen sqs_tls_listen;
     struct config_listen admin_listen;
-    struct config_listen amqp_listen;       /* without TLS, and without a login */
-    struct config_listen amqp_login_listen; /* without TLS */
+    struct config_listen amqp_anonymous_listen; /* without TLS, and without a login */
+    struct config_listen amqp_listen;           /* without TLS */
     struct config_listen amqp_tls_listen;
     char *amqp_client_ca; /* NULL: clients are asked for no certificate */
     uint64_t amqp_idle_secs;
     bool auto_create;
     bool allow_plain;
-    char *pull_cors_origin; /* empty: off */
+    char *sqs_cors_origin; /* empty: off */
     char *cluster_listen;
-    char *http_listen;    /* NULL: none; a port alone has become one of loopback */
+    char *metrics_listen; /* NULL: none; a port alone has become one of loopback */
     char *control_socket; /* default: DATA-DIR/control.sock */
     char *client_cert;
     char *client_key;

@@ -3,20 +3,20 @@ import { call } from "./api.js";
 import { h } from "./dom.js";
 import { count, date } from "./format.js";
 import { answers, button, filterField, head, table } from "./parts.js";
-import { RUN_KINDS } from "./runs.js";
+import { TASK_KINDS } from "./tasks.js";
 import { refresh } from "./screen.js";
 
 const PAGE_SIZE = 50;
 const FIRST_STRIDE = 200;
-const LEFT_OUT = ["run", "kind", "state", "count", "format_version", "role"]; // details that add nothing to the sentence
+const LEFT_OUT = ["task", "kind", "state", "count", "format_version", "role"]; // details that add nothing to the sentence
 
-const runKind = ({ kind }) => RUN_KINDS[kind]?.toLowerCase() ?? kind;
-const RUN_ENDS = { finished: "finished", cancelled: "stopped", failed: "could not finish" };
+const taskKind = ({ kind }) => TASK_KINDS[kind]?.toLowerCase() ?? kind;
+const TASK_ENDS = { finished: "finished", cancelled: "stopped", failed: "could not finish" };
 
 /** The name of what it was done to follows these words. */
 const DEEDS = {
   "archive.drop": () => "gave up a part of the archive of",
-  "archive.shed": () => "made room on the disks with a part of the archive of",
+  "archive.trimmed": () => "made room on the disks with a part of the archive of",
   "cluster.format_version": (details) => `raised the format version to ${details.format_version}`,
   "dlq.purge": (details) => `deleted ${count(details.count, "dead letter")} of`,
   "dlq.redrive": (details) => `retried ${count(details.count, "dead letter")} of`,
@@ -27,8 +27,8 @@ const DEEDS = {
   "msg.purge": (details) => `deleted ${count(details.count, "message")} of`,
   "queue.create": () => "created the queue",
   "queue.delete": () => "deleted the queue",
-  "run.end": (details) => `${RUN_ENDS[details.state]} a ${runKind(details)} in`,
-  "run.start": (details) => `started a ${runKind(details)} in`,
+  "task.end": (details) => `${TASK_ENDS[details.state]} a ${taskKind(details)} in`,
+  "task.start": (details) => `started a ${taskKind(details)} in`,
   "settings.set": () => "changed the settings of",
   "subscription.create": () => "created the subscription",
   "subscription.delete": () => "deleted the subscription",

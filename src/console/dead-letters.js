@@ -5,7 +5,7 @@ import { bar } from "./charts.js";
 import { h } from "./dom.js";
 import { ago, count, number } from "./format.js";
 import { answers, askFirst, button, closeButton, mainButton, queueLink, section, table } from "./parts.js";
-import { isRecent, isRetrying, runList } from "./runs.js";
+import { isRecent, isRetrying, taskList } from "./tasks.js";
 import { action, closeDialog, openDialog, say } from "./screen.js";
 
 const TRIAL = 10;
@@ -31,9 +31,9 @@ function groupNote({ reason, text, retried, retried_ms }) {
 }
 
 function retryDialog(queue, group, total) {
-  // Many go back in a run, which can be stopped. But a run cannot choose by the consumer's words.
-  const isRun = total > MOST_AT_ONCE && !group;
-  const offered = queue.kind === "subscription" && !isRun ? Math.min(total, MOST_AT_ONCE) : total;
+  // Many go back in a task, which can be stopped. But a task cannot choose by the consumer's words.
+  const isTask = total > MOST_AT_ONCE && !group;
+  const offered = queue.kind === "subscription" && !isTask ? Math.min(total, MOST_AT_ONCE) : total;
   const hasConsumers = queue.consumers + queue.polls + queue.leases.count > 0;
   const retry = (howMany) =>
     action(async () => {
@@ -54,7 +54,7 @@ function retryDialog(queue, group, total) {
         `${count(offered, "message goes", "messages go")} back to the queue`,
         queue.waiting > 0 && `, in line behind the ${number(queue.waiting)} waiting now`,
         ".",
-        isRun && " So do any that die before you start.",
+        isTask && " So do any that die before you start.",
       ),
       offered < total && h("li", "That is the most at one time for one reason. Do it again for the rest."),
       h(
@@ -74,7 +74,7 @@ function retryDialog(queue, group, total) {
     }),
     !group && sampleNote(queue.reasons),
     answers(
-      mainButton(`Retry ${number(offered)}`, retry(isRun ? { all: true } : { count: offered })),
+      mainButton(`Retry ${number(offered)}`, retry(isTask ? { all: true } : { count: offered })),
       total > TRIAL && button(`Try ${TRIAL} first`, retry({ count: TRIAL })),
       closeButton("Cancel", { autofocus: true }),
     ),
@@ -126,8 +126,8 @@ function sampleNote({ top, looked, of }) {
 }
 
 /** showMessages(text) lists the dead letters that have a text. */
-export function deadLetters({ queue, dead, reasons, runs }, showMessages) {
-  const mayAct = may(queue, "manage") && !isRetrying(runs, queue);
+export function deadLetters({ queue, dead, reasons, tasks }, showMessages) {
+  const mayAct = may(queue, "manage") && !isRetrying(tasks, queue);
   const reasonCell = (group) => [
     h("button.link", { type: "button", onclick: () => showMessages(group.text ?? "") }, reasonText(group)),
     groupNote(group),
@@ -149,7 +149,7 @@ export function deadLetters({ queue, dead, reasons, runs }, showMessages) {
       columns: [
         { title: "Reason", kind: "name", cell: reasonCell },
         { title: "Count", kind: "n", cell: (group) => number(group.count) },
-        { title: "Share", kind: "part wide", cell: (group) => bar(group.count / reasons.looked, "wrong") },
+        { title: "Share", kind: "part wide", cell: (group) => bar(group.count / reasons.scanned, "wrong") },
         { title: "Last", kind: "n mid", cell: (group) => ago(group.last_ms) },
         mayAct && { kind: "do", cell: buttons },
       ],
@@ -174,9 +174,9 @@ function askMoveBack(target) {
   });
 }
 
-/** For a queue with the setting dead-letters-to. target: the queue of that name, if our key may see it. */
+/** For a queue with the setting dead-letter-queue. target: the queue of that name, if our key may see it. */
 export function deadLetterQueue(name, target) {
-  const mayRetry = target?.waiting > 0 && may(name, "manage") && !isRetrying(target.runs, name);
+  const mayRetry = target?.waiting > 0 && may(name, "manage") && !isRetrying(target.tasks, name);
   return section(
     "Queue of dead letters",
     mayRetry && mainButton(`Retry ${number(target.waiting)}`, () => askMoveBack(target)),
@@ -186,6 +186,6 @@ export function deadLetterQueue(name, target) {
       target ? [queueLink(name), `, where ${count(target.waiting, "message waits", "messages wait")}`] : name,
       ".",
     ),
-    target && runList(target.runs.filter(isRecent)),
+    target && taskList(target.tasks.filter(isRecent)),
   );
 }

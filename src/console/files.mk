@@ -20,7 +20,7 @@ console_files = \
 	src/console/queue.js \
 	src/console/queues.js \
 	src/console/replay.js \
-	src/console/runs.js \
+	src/console/tasks.js \
 	src/console/screen.js \
 	src/console/search.js \
 	src/console/settings.js \

@@ -11,7 +11,7 @@ import { announceProblems, overviewScreen } from "./overview.js";
 import { localButton, mark } from "./parts.js";
 import { queueScreen } from "./queue.js";
 import { queuesScreen } from "./queues.js";
-import { runsScreen } from "./runs.js";
+import { tasksScreen } from "./tasks.js";
 import { refresh, say, showScreen, shownAt } from "./screen.js";
 import { startSearch } from "./search.js";
 import { showAccount, signInScreen, signOut } from "./sign-in.js";
@@ -25,7 +25,7 @@ const ROUTES = [
   { path: "message", screen: messageScreen, under: "queues" },
   { path: "topics", screen: topicsScreen, title: "Topics", shortcut: "t" },
   { path: "topic", screen: topicScreen, under: "topics" },
-  { path: "runs", screen: runsScreen, title: "Runs", shortcut: "r" },
+  { path: "tasks", screen: tasksScreen, title: "Tasks", shortcut: "r" },
   { path: "access", screen: accessScreen, title: "Access", shortcut: "a", isOffered: mayAdministerCluster },
   { path: "audit", screen: auditScreen, title: "Audit", shortcut: "l" },
 ];

@@ -137,8 +137,8 @@ function attributes(message) {
         ["Also in", elsewhere.length > 0 ? elsewhere : null],
       ]),
     ),
-    (own.length > 0 || message.attributes_cut) &&
-      section("Attributes", message.attributes_cut && h("span.soft", "Some are left out"), facts(own)),
+    (own.length > 0 || message.attributes_truncated) &&
+      section("Attributes", message.attributes_truncated && h("span.soft", "Some are left out"), facts(own)),
   ];
 }
 
@@ -192,7 +192,7 @@ export function messageScreen(id, queue) {
           "div",
           section(
             "Body",
-            h("span.soft", message.body_cut && "The beginning of ", size(message.body_bytes), !isText && ", in base64"),
+            h("span.soft", message.body_truncated && "The beginning of ", size(message.body_bytes), !isText && ", in base64"),
             h("pre", { tabindex: 0, role: "region", "aria-label": "Body" }, body),
           ),
           attributes(message),

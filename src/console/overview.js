@@ -8,7 +8,7 @@ import { h } from "./dom.js";
 import { MINUTE, SECOND, ago, count, duration, now, number, rate, route, size } from "./format.js";
 import { mainButton, mark, section } from "./parts.js";
 import { noQueues, queueTable } from "./queues.js";
-import { isRecent, isRetrying, runList } from "./runs.js";
+import { isRecent, isRetrying, taskList } from "./tasks.js";
 import { say } from "./screen.js";
 
 const problemKey = ({ kind, queue, node }) => `${kind} ${queue ?? node}`;
@@ -24,10 +24,10 @@ export function announceProblems({ problems }) {
   announced = wrong.map(problemKey);
 }
 
-function problemItem(problem, { problems, queues, runs }) {
+function problemItem(problem, { problems, queues, tasks }) {
   const { kind, queue } = problem;
   const dead = kind === "dead-letters" && queues.find((row) => row.queue === queue)?.dead;
-  const canRetry = dead > 0 && may(queue, "manage") && !isRetrying(runs, queue);
+  const canRetry = dead > 0 && may(queue, "manage") && !isRetrying(tasks, queue);
   const isNewAdvice = problem === problems.find(({ cause, next }) => cause === problem.cause && next === problem.next);
   const subject = queue ? h("a.row", { href: route("queue", queue) }, queue) : h("b", subjectOf(problem));
   return h(
@@ -102,14 +102,14 @@ export function overviewScreen() {
   function view() {
     const { overview } = connection;
     const { nodes, recent, leader, total } = overview;
-    const runs = overview.runs.filter(isRecent);
+    const tasks = overview.tasks.filter(isRecent);
     const eventItem = (event) => h("li", h("b", actor(event)), ` ${deed(event)}`, h("small", ago(event.at_ms)));
     return h(
       "div.split",
       h(
         "div",
         verdict(overview),
-        runs.length > 0 && section("Runs", h("a", { href: route("runs") }, "All runs"), runList(runs)),
+        tasks.length > 0 && section("Tasks", h("a", { href: route("tasks") }, "All tasks"), taskList(tasks)),
         total.queues === 0 ? noQueues() : section("Queues", h("span.soft", queues.order()), queues.view(overview)),
       ),
       h(

@@ -9,7 +9,7 @@ import { messageList } from "./messages.js";
 import { amount, askFirst, button, head, mark, section, table } from "./parts.js";
 import { oldest } from "./queues.js";
 import { askReplay } from "./replay.js";
-import { isRecent, runList } from "./runs.js";
+import { isRecent, taskList } from "./tasks.js";
 import { settingsList } from "./settings.js";
 import { askTestMessage } from "./test-message.js";
 
@@ -67,10 +67,10 @@ function consumers({ queue, sessions, session_count, consumers: connected, lease
 function busiestKeys(keys) {
   if (!keys?.top.some(({ key }) => key)) return null;
   const item = (entry) =>
-    h("li", h("span", entry.key || "(no key)"), h("span.n", number(entry.count)), bar(entry.count / keys.looked));
+    h("li", h("span", entry.key || "(no key)"), h("span.n", number(entry.count)), bar(entry.count / keys.scanned));
   return section(
     "Keys with most messages",
-    keys.looked < keys.of && h("span.soft", `Of the oldest ${number(keys.looked)}`),
+    keys.scanned < keys.total && h("span.soft", `Of the oldest ${number(keys.scanned)}`),
     h("ul.shares", keys.top.map(item)),
   );
 }
@@ -102,14 +102,14 @@ export function queueScreen(name) {
 
   async function load() {
     const queue = await call("queue/inspect", { name });
-    const targetName = queue.settings.find((setting) => setting.name === "dead-letters-to")?.value;
+    const targetName = queue.settings.find((setting) => setting.name === "dead-letter-queue")?.value;
     const target = targetName && maySee(targetName) && (await call("queue/inspect", { name: targetName }));
     // The server leaves the keys out for who may not read messages.
     return { queue, targetName, target, page: queue.keys && (await messages.load(queue)) };
   }
 
   function view({ queue, targetName, target, page }) {
-    const runs = queue.runs.filter(isRecent);
+    const tasks = queue.tasks.filter(isRecent);
     const all = queue.waiting + queue.held + queue.delayed + queue.dead;
     const maySend = queue.kind === "queue" && may(name, "publish");
     // Who sees the topic replays there, beside its archive.
@@ -127,7 +127,7 @@ export function queueScreen(name) {
         h(
           "div",
           chart(queue.history),
-          runs.length > 0 && section("Runs", null, runList(runs)),
+          tasks.length > 0 && section("Tasks", null, taskList(tasks)),
           queue.reasons?.top.length > 0 && deadLetters(queue, messages.showDead),
           targetName && deadLetterQueue(targetName, target),
           page

@@ -31,13 +31,13 @@ const utc = (time) => time && new Date(time).toISOString();
 const localTime = (time) =>
   time && utc(time - new Date(time).getTimezoneOffset() * MINUTE).slice(0, "2000-01-01T00:00".length);
 
-function findings(run) {
-  if (run.state === "running") return `Counting: ${number(run.moved)} so far.`;
-  if (run.state !== "finished") return run.failure ?? "The count was stopped.";
-  if (run.moved === 0) return "No message of this range passes the filter.";
+function findings(task) {
+  if (task.state === "running") return `Counting: ${number(task.moved)} so far.`;
+  if (task.state !== "finished") return task.failure ?? "The count was stopped.";
+  if (task.moved === 0) return "No message of this range passes the filter.";
   return [
-    h("b", count(run.moved, "message")),
-    run.rate && `, which take at least ${duration(run.estimate_ms)}`,
+    h("b", count(task.moved, "message")),
+    task.rate && `, which take at least ${duration(task.estimate_ms)}`,
     ". Nothing has been sent yet.",
   ];
 }
@@ -52,7 +52,7 @@ function confirmReplay(request, dryRun, goBack) {
   openDialog({
     title: `Replay to ${request.subscription}?`,
     async load() {
-      if (dryRun.state === "running") dryRun = await call("replay/show", { id: dryRun.run });
+      if (dryRun.state === "running") dryRun = await call("replay/show", { id: dryRun.task });
     },
     view: () => [
       h("p", `Messages of ${period(dryRun.from_ms, dryRun.to_ms)}.`),
@@ -67,7 +67,7 @@ function confirmReplay(request, dryRun, goBack) {
     ],
     onclose() {
       // If this fails, the count has ended or will end by itself.
-      if (dryRun.state === "running") call("replay/cancel", { id: dryRun.run }).catch(() => {});
+      if (dryRun.state === "running") call("replay/cancel", { id: dryRun.task }).catch(() => {});
     },
   });
 }

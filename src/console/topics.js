@@ -6,7 +6,7 @@ import { h } from "./dom.js";
 import { capitalize, count, number, rate, route, size } from "./format.js";
 import { amount, askFirst, button, head, mainButton, mark, queueLink, section, table } from "./parts.js";
 import { archiveChart, askReplay } from "./replay.js";
-import { isRecent, runList } from "./runs.js";
+import { isRecent, taskList } from "./tasks.js";
 import { action, say } from "./screen.js";
 import { askTestMessage } from "./test-message.js";
 
@@ -57,7 +57,7 @@ function pauseButton({ queue: name, state }) {
   });
   const question = {
     title: `Pause ${name}?`,
-    text: "It gets no new messages, and its runs are stopped. When it is resumed, it catches up on what the archive still has.",
+    text: "It gets no new messages, and its tasks are stopped. When it is resumed, it catches up on what the archive still has.",
     verb: "Pause",
     async work() {
       await call("subscription/pause", { name });
@@ -100,8 +100,8 @@ function subscriptions(topic) {
 
 export function topicScreen(name) {
   function view(topic) {
-    const isOurs = (run) => topic.subscriptions.some(({ queue }) => queue === run.queue);
-    const runs = connection.overview.runs.filter(isRecent).filter(isOurs);
+    const isOurs = (task) => topic.subscriptions.some(({ queue }) => queue === task.queue);
+    const tasks = connection.overview.tasks.filter(isRecent).filter(isOurs);
     const archive = topic.archive_since_ms
       ? `The archive keeps them for ${count(topic.archive_days, "day")}.`
       : "It has no archive.";
@@ -118,7 +118,7 @@ export function topicScreen(name) {
       ),
       topic.archive_since_ms && archiveChart(topic),
       subscriptions(topic),
-      runs.length > 0 && section("Runs", null, runList(runs)),
+      tasks.length > 0 && section("Tasks", null, taskList(tasks)),
       topic.subscription_count === 0 && may(name, "admin") && deleteButton("topic", name, "its archive"),
     );
   }

@@ -95,7 +95,7 @@ choose_way(const struct options *o,
         return ctl_fail(
             o, CTL_USAGE,
             "%s is a client of a queue, and an https URL is an admin port: "
-            "give --url wss://HOST:PORT/QUEUE (client-listen) and --login-file",
+            "give --url wss://HOST:PORT/QUEUE (websocket-listen) and --login-file",
             c->noun);
     if (!is_https && is_named && (c->ways & ON_WSS) == 0)
         return ctl_fail(o, CTL_USAGE,

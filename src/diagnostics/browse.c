@@ -87,7 +87,7 @@ put_body(struct json_writer *w, const struct opened *o, size_t most_bytes)
         put_base64(w, "body", head);
     json_put_string(w, "encoding", o->content.type == BODY_TEXT ? "text" : "base64");
     json_put_u64(w, "body_bytes", o->body.size);
-    json_put_bool(w, "body_cut", is_cut);
+    json_put_bool(w, "body_truncated", is_cut);
 }
 
 static void
@@ -189,7 +189,7 @@ messages_put_page(struct json_writer *w,
         found += put_if_matching(w, search, m);
     }
     json_array_end(w);
-    json_put_u64(w, "looked", looked);
+    json_put_u64(w, "scanned", looked);
     if (m != NULL && unseen > 0 && walk_next(&walk) != NULL) {
         char id[UUID_TEXT_SIZE + 1] = "";
         uuid_format(&m->id, id);
@@ -224,7 +224,7 @@ put_attributes(struct json_writer *w, const struct content *c)
     }
     json_object_end(w);
     if (is_cut)
-        json_put_bool(w, "attributes_cut", true);
+        json_put_bool(w, "attributes_truncated", true);
     bytes_fini(&name);
 }
 

@@ -29,7 +29,7 @@ struct search {
 /* MESSAGE_STATES: there is none of that name. */
 enum message_state messages_find_state(const char *name);
 
-/* Both write members of an object (holdfast-insight(7)), for a broker that leads. */
+/* Both write members of an object (holdfast-diagnostics(7)), for a broker that leads. */
 void messages_put_page(struct json_writer *w,
                        const struct state *s,
                        const struct broker *b,

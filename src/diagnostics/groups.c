@@ -141,7 +141,7 @@ groups_put(struct json_writer *w, const char *key, const struct groups *groups)
         json_object_end(w);
     }
     json_array_end(w);
-    json_put_u64(w, "looked", groups->looked);
-    json_put_u64(w, "of", groups->total);
+    json_put_u64(w, "scanned", groups->looked);
+    json_put_u64(w, "total", groups->total);
     json_object_end(w);
 }

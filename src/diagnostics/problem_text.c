@@ -240,7 +240,7 @@ certificate(struct sentences *s, const struct subject *of)
     bool is_client = which == HEALTH_CLIENT_CERTIFICATE_MS;
     uint64_t end_ms = of->node->health[which];
     bytes_printf(&s->text, "The certificate in %s ",
-                 is_client ? "client-cert" : "cluster-cert");
+                 is_client ? "tls-cert" : "cluster-cert");
     if (end_ms > of->now_ms)
         bytes_printf(&s->text, "expires in %s.", duration(end_ms - of->now_ms).text);
     else
@@ -315,7 +315,8 @@ dead_letters(struct sentences *s, const struct subject *of)
     struct groups groups = {.count = 0};
     if (of->queue->dead == 0) {
         bytes_put_text(&s->text, "Messages have died within the last hour.");
-        bytes_put_text(&s->cause, "They went to the queue that dead-letters-to names.");
+        bytes_put_text(&s->cause,
+                       "They went to the queue that dead-letter-queue names.");
         s->next = "Look at them there, remove the cause, and move them back.";
         return;
     }

@@ -1,6 +1,6 @@
 /* Problems: the rules that say what is wrong with the cluster, a node or a queue. The
  * console, holdfastctl and the metrics all have them from here, so they agree.
- * holdfast-insight(7) lists them; diagnostics/problem_text.h has their words. */
+ * holdfast-diagnostics(7) lists them; diagnostics/problem_text.h has their words. */
 #ifndef HF_DIAGNOSTICS_PROBLEMS_H
 #define HF_DIAGNOSTICS_PROBLEMS_H
 
@@ -33,7 +33,7 @@
     X(PROBLEM_STUCK_HOLDER, "stuck-holder") \
     X(PROBLEM_BEHIND, "behind") \
     X(PROBLEM_PAUSED, "paused") \
-    X(PROBLEM_RUN_FAILED, "run-failed")
+    X(PROBLEM_RUN_FAILED, "task-failed")
 
 enum problem_kind {
 #define X(constant, name) constant,

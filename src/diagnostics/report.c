@@ -322,7 +322,7 @@ put_session(struct report *r, const struct session *x)
     uint64_t held_ms = facts_held_since_ms(x);
     json_object_begin(w, NULL);
     json_put_u64(w, "session", x->number);
-    json_put_string(w, "door", x->is_link ? "amqp" : "websocket");
+    json_put_string(w, "protocol", x->is_link ? "amqp" : "websocket");
     json_put_string(w, "state", broker_session_is_live(x) ? "connected" : "saved");
     json_put_u64(w, "since_ms", x->is_saved ? x->saved_ms : uuid7_ms(&x->id));
     if (x->is_saved)

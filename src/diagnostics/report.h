@@ -1,4 +1,4 @@
-/* Report: a survey as JSON, as far as one caller may see it. holdfast-insight(7) has the
+/* Report: a survey as JSON, as far as one caller may see it. holdfast-diagnostics(7) has the
  * members. Each function adds some to an object that has been begun. */
 #ifndef HF_DIAGNOSTICS_REPORT_H
 #define HF_DIAGNOSTICS_REPORT_H

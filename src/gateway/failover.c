@@ -229,11 +229,11 @@ gateway_recover(struct gateway *g)
         return;
     (void)snprintf(
         fields, sizeof fields,
-        "leader=%llu attached=%llu from_log=%llu asked_again=%llu closed=%llu",
+        "leader=%llu attached=%llu from_log=%llu retried=%llu closed=%llu",
         (unsigned long long)g->leader,
         (unsigned long long)(g->status.attached_total - before.attached_total),
         (unsigned long long)(g->status.recovered_total - before.recovered_total),
         (unsigned long long)g->status.unanswered,
         (unsigned long long)(g->status.closed_total - before.closed_total));
-    g->options.sender.event_cb(g->options.sender.ctx, "clients.stay", fields);
+    g->options.sender.event_cb(g->options.sender.ctx, "clients.reattached", fields);
 }

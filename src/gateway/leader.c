@@ -249,7 +249,7 @@ revoke_unsent(struct hub *h, struct spoke *s, bool is_closing)
 static void
 give_up(struct hub *h, struct spoke *s)
 {
-    log_peer(h, s, "gateway.gone", "its clients have ended");
+    log_peer(h, s, "gateway.lost", "its clients have ended");
     revoke_unsent(h, s, true);
     broker_close_origin(h->options.broker, s->origin);
     close_channel(s);

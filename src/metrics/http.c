@@ -309,7 +309,7 @@ run(void *ctx)
 {
     struct ops *o = ctx;
     if (event_base_dispatch(o->base) < 0)
-        log_event(LOG_ERROR, "ops.failed", "reason=%s consequence=%s",
+        log_event(LOG_ERROR, "metrics.failed", "reason=%s consequence=%s",
                   log_quote("the event loop"), log_quote("no metrics"));
     return NULL;
 }
@@ -389,7 +389,7 @@ ops_open(const struct ops_options *options, struct ops **ret_ops)
     if (status == ST_OK)
         status = start_thread(o);
     if (status != ST_OK) {
-        log_event(LOG_ERROR, "ops.failed", "address=%s error=%s",
+        log_event(LOG_ERROR, "metrics.failed", "address=%s error=%s",
                   log_quote(options->address), log_quote(status_name(status)));
         ops_close(o);
         return status;

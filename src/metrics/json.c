@@ -84,7 +84,7 @@ metrics_json(const struct metrics *m, struct bytes *out)
     json_put_bool(&w, "ready", not_ready == NULL);
     if (not_ready != NULL)
         json_put_string(&w, "not_ready", not_ready);
-    json_put_string(&w, "gate", log->is_gated ? "closed" : "open");
+    json_put_bool(&w, "recovering", log->is_gated);
     json_put_bool(&w, "disk_full", m->disk.is_full || log->is_full);
     put_cluster(&w, m);
     json_array_begin(&w, "queues");

@@ -95,7 +95,7 @@ process_take_descriptors(void)
         (void)setrlimit(RLIMIT_NOFILE, &limit);
     }
     if (limit.rlim_cur < DESCRIPTORS_FEW)
-        log_event(LOG_WARN, "descriptors.few", "limit=%llu clients=%llu consequence=%s",
+        log_event(LOG_WARN, "fd_limit.low", "limit=%llu clients=%llu consequence=%s",
                   (unsigned long long)limit.rlim_cur,
                   (unsigned long long)process_client_descriptors(1),
                   log_quote("more clients than that are turned away; raise the hard "

@@ -74,7 +74,7 @@ put_family(struct prom *p,
 static void
 put_events(struct prom *p, const struct event_totals *totals)
 {
-    prom_family(p, "holdfast_notices_total", PROM_COUNTER,
+    prom_family(p, "holdfast_notifications_total", PROM_COUNTER,
                 "Notices given by this node as the leader, by action.");
     for (enum event_action action = 0; action < EVENT_ACTION_COUNT; action++) {
         if (!events_action_is_in(action, EVENTS_NOTICES))
@@ -192,15 +192,15 @@ static void
 put_gateway(struct prom *p, const struct metrics *m)
 {
     const struct gateway_status *g = &m->replica.gateway;
-    prom_single(p, "holdfast_gateway_unanswered", PROM_GAUGE,
+    prom_single(p, "holdfast_gateway_pending_requests", PROM_GAUGE,
                 "Requests of this node's clients that wait for the leader.",
                 g->unanswered);
-    prom_single(p, "holdfast_gateway_attached_total", PROM_COUNTER,
+    prom_single(p, "holdfast_gateway_reattached_total", PROM_COUNTER,
                 "Clients that were taken to a new leader.", g->attached_total);
     prom_single(p, "holdfast_gateway_recovered_total", PROM_COUNTER,
                 "Answers that were found in the log after a failover.",
                 g->recovered_total);
-    prom_single(p, "holdfast_gateway_repeated_total", PROM_COUNTER,
+    prom_single(p, "holdfast_gateway_retried_total", PROM_COUNTER,
                 "Requests that were asked again of a new leader.", g->repeated_total);
     prom_single(p, "holdfast_gateway_closed_total", PROM_COUNTER,
                 "Clients that were closed because no leader could take them.",
@@ -213,7 +213,7 @@ put_archives(struct prom *p, const struct metrics *m)
     const struct archive_status *a = &m->archive;
     prom_single(p, "holdfast_archive_file_bytes", PROM_GAUGE,
                 "Size of this node's archive files.", a->report.file_bytes);
-    prom_single(p, "holdfast_archive_room_bytes", PROM_GAUGE,
+    prom_single(p, "holdfast_archive_capacity_bytes", PROM_GAUGE,
                 "How much of archives this node's disk can keep; 0 without topics.",
                 a->report.room_bytes);
     prom_single(p, "holdfast_archive_missing_segments", PROM_GAUGE,
@@ -231,7 +231,7 @@ put_archives(struct prom *p, const struct metrics *m)
     prom_single(p, "holdfast_archive_evicted_total", PROM_COUNTER,
                 "Archive files removed because this node's disk was nearly full.",
                 a->evicted_total);
-    prom_single(p, "holdfast_archive_shed_bytes_total", PROM_COUNTER,
+    prom_single(p, "holdfast_archive_trimmed_bytes_total", PROM_COUNTER,
                 "Bytes that this node, as the leader, dropped for lack of room.",
                 m->archive_shed_bytes);
 }
@@ -266,14 +266,14 @@ put_memory(struct prom *p, const struct metrics *m)
     prom_single(p, "holdfast_memory_messages_limit_bytes", PROM_GAUGE,
                 "Of that, what the messages of all queues may use.",
                 m->memory.messages_bytes);
-    prom_single(p, "holdfast_memory_short", PROM_GAUGE,
+    prom_single(p, "holdfast_memory_pressure", PROM_GAUGE,
                 "1 while nearly all of it is in use and messages are refused.",
                 m->is_memory_short);
     prom_single(
-        p, "holdfast_unread_bytes", PROM_GAUGE,
+        p, "holdfast_pending_output_bytes", PROM_GAUGE,
         "Memory held for clients that do not read, or reserved for large replies.",
         m->net.unread_bytes);
-    prom_single(p, "holdfast_unanswered_bytes", PROM_GAUGE,
+    prom_single(p, "holdfast_pending_request_bytes", PROM_GAUGE,
                 "Memory held by clients' requests until they are answered.",
                 m->net.unanswered_bytes);
 }
@@ -297,16 +297,16 @@ static const struct queue_family GAUGES[] = {
     {"holdfast_queue_leased_messages",
      "Of the held messages, those under a lease of the pull API.",
      FIELD(counts.leased)},
-    {"holdfast_queue_polls", "Requests of the pull API that wait for a message.",
+    {"holdfast_queue_long_polls", "Requests of the pull API that wait for a message.",
      FIELD(polls)},
     {"holdfast_queue_saved_sessions", "Sessions of subscribers that are away.",
      FIELD(counts.saved_sessions)},
     {"holdfast_queue_messages_limit", "The setting max-messages.", FIELD(max_messages)},
     {"holdfast_queue_bytes_limit", "The setting max-messages-memory.",
      FIELD(max_bytes)},
-    {"holdfast_queue_runs", "Redrives, moves and replays that are running.",
+    {"holdfast_queue_tasks", "Redrives, moves and replays that are running.",
      FIELD(runs)},
-    {"holdfast_queue_runs_remaining_messages",
+    {"holdfast_queue_tasks_remaining_messages",
      "Messages that runs have yet to move, at most.", FIELD(runs_left)},
 };
 
@@ -319,12 +319,12 @@ static const struct queue_family COUNTERS[] = {
     {"holdfast_queue_acked_total", "Messages acknowledged.", FIELD(totals.acked)},
     {"holdfast_queue_nacked_total", "Messages refused by a subscriber.",
      FIELD(totals.nacked)},
-    {"holdfast_queue_returned_total",
+    {"holdfast_queue_requeued_total",
      "Messages given back when a session or a lease ended.", FIELD(totals.returned)},
     {"holdfast_queue_redriven_total",
      "Dead letters put back among the waiting, and messages moved to another queue.",
      FIELD(totals.redriven)},
-    {"holdfast_queue_runs_failed_total",
+    {"holdfast_queue_tasks_failed_total",
      "Redrives, moves and replays that have failed.", FIELD(totals.runs_failed)},
     {"holdfast_queue_deleted_total",
      "Messages deleted by administrators, by purges, or after retention-secs.",
@@ -506,7 +506,7 @@ put_indexes(struct prom *p, const struct rlog_status *log)
                 "Index of the last entry applied.", log->applied_index);
     prom_single(p, "holdfast_raft_snapshot_index", PROM_GAUGE,
                 "Index of the newest snapshot; 0 without one.", log->snapshot_index);
-    prom_single(p, "holdfast_raft_gated", PROM_GAUGE,
+    prom_single(p, "holdfast_raft_recovering", PROM_GAUGE,
                 "1 while the restart gate is closed.", log->is_gated);
 }
 
@@ -539,11 +539,11 @@ put_raft(struct prom *p, const struct metrics *m)
                 "Changes of leader that this node has seen.",
                 m->watch.leader_changes_total);
     prom_single(
-        p, "holdfast_raft_agreed_index", PROM_GAUGE,
+        p, "holdfast_raft_verified_index", PROM_GAUGE,
         "Index up to which a majority is known to have applied the same as this "
         "node; 0 when none is.",
         m->agreed_index);
-    prom_single(p, "holdfast_raft_differences_total", PROM_COUNTER,
+    prom_single(p, "holdfast_raft_hash_mismatches_total", PROM_COUNTER,
                 "Peers that were found to have applied something else than this node.",
                 m->replica.differences_total);
     prom_single(p, "holdfast_raft_snapshots_taken_total", PROM_COUNTER,

@@ -369,7 +369,7 @@ conn_finish(struct conn *c, enum ending ending)
         ending = ENDING_SILENT;
     }
     if (c->stream.complaint != NULL)
-        log_limited(LOG_INFO, "client.rejected", "conn=%llu door=%s reason=%s",
+        log_limited(LOG_INFO, "client.rejected", "conn=%llu protocol=%s reason=%s",
                     (unsigned long long)c->stream.number, log_quote(c->door->name),
                     log_quote(c->stream.complaint));
     close_protocol(c);

@@ -13,7 +13,8 @@ tell_room(struct node *n, bool is_full)
         return;
     n->was_disk_full = is_full;
     disk_get_status(n->disk, &s);
-    log_event(is_full ? LOG_WARN : LOG_INFO, is_full ? "disk.full" : "disk.room",
+    log_event(is_full ? LOG_WARN : LOG_INFO,
+              is_full ? "disk.full" : "disk.space_recovered",
               "free_bytes=%" PRIu64 " reserve_bytes=%" PRIu64 " log_bytes=%" PRIu64
               " consequence=%s",
               s.free_bytes, s.reserve_bytes, s.log_bytes,
@@ -33,7 +34,7 @@ tell_speed(struct node *n, uint64_t slow_ms)
         log_event(LOG_WARN, "disk.slow", "busy_ms=%" PRIu64 " consequence=%s", slow_ms,
                   log_quote("another node leads, if its disk is better"));
     else
-        log_event(LOG_INFO, "disk.steady", "");
+        log_event(LOG_INFO, "disk.latency_recovered", "");
 }
 
 void

@@ -146,19 +146,20 @@ warn_if_exposed(const char *address)
     for (size_t i = 0; i < sizeof loopback / sizeof loopback[0]; i++)
         if (strncmp(address, loopback[i], strlen(loopback[i])) == 0)
             return;
-    log_event(LOG_WARN, "ops.exposed", "address=%s consequence=%s", log_quote(address),
+    log_event(LOG_WARN, "metrics.exposed", "address=%s consequence=%s",
+              log_quote(address),
               log_quote("whoever reaches it reads metrics and names of queues"));
 }
 
 enum status
 pages_open(struct node *n, struct pages **ret_pages)
 {
-    if (n->config->http_listen == NULL || n->config->http_listen[0] == '\0')
+    if (n->config->metrics_listen == NULL || n->config->metrics_listen[0] == '\0')
         return ST_OK;
     struct pages *p = mem_calloc(1, sizeof *p);
     p->node = n;
     const struct ops_options options = {
-        .address = n->config->http_listen,
+        .address = n->config->metrics_listen,
         .pages = PAGES,
         .page_count = sizeof PAGES / sizeof PAGES[0],
         .ask_cb = ask_cb,

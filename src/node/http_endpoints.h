@@ -19,7 +19,7 @@ struct node;
 struct pages;
 
 /* First of all that a node opens, so that health is told while it loads. Without
- * http-listen there are none: *ret_pages is NULL. */
+ * metrics-listen there are none: *ret_pages is NULL. */
 enum status pages_open(struct node *n, struct pages **ret_pages) MUST_USE;
 void pages_close(struct pages *p); /* NULL is fine, here and below */
 /* Loading: how far a stage of it (node/progress.h) has come. */

@@ -98,12 +98,12 @@ watch_removal(struct node *n)
         return;
     n->is_removed = is_removed;
     if (is_removed)
-        log_event(LOG_ERROR, "cluster.removed", "what=%s consequence=%s",
+        log_event(LOG_ERROR, "cluster.removed", "detail=%s consequence=%s",
                   log_quote("the other nodes say that this one is not a member"),
                   log_quote("no clients are taken; stop it, or join anew with an empty "
                             "data directory"));
     else
-        log_event(LOG_INFO, "cluster.taken_back", "self=%llu",
+        log_event(LOG_INFO, "cluster.readmitted", "self=%llu",
                   (unsigned long long)n->config->node_id);
 }
 
@@ -165,13 +165,13 @@ node_met_peer(struct node *n, uint64_t peer)
         (info.features & (CLUSTER_FEATURE_NEW | CLUSTER_FEATURE_BLANK)) != 0 ||
         !rlog_distrust(replica_rlog(n->replica)))
         return;
-    log_event(LOG_WARN, "log.distrusted", "peer=%llu what=%s consequence=%s",
+    log_event(LOG_WARN, "node.empty_data_dir", "peer=%llu detail=%s consequence=%s",
               (unsigned long long)peer,
               log_quote("this node has only what data init made, and the cluster has "
                         "more"),
               log_quote("no vote before all is here"));
     if (disk_distrust(n->disk) != ST_OK) {
-        log_event(LOG_ERROR, "node.fatal", "what=%s consequence=exiting",
+        log_event(LOG_ERROR, "node.fatal", "detail=%s consequence=exiting",
                   log_quote("meta cannot be written"));
         n->is_failed = true;
         uv_stop(&n->loop);

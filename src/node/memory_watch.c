@@ -25,8 +25,8 @@ node_find_memory(struct node *n)
         mem_limit_pools(POOLS_FEW);
     log_event(LOG_INFO, "memory.limit",
               "limit_bytes=%" PRIu64 " limited_by=%s messages_bytes=%" PRIu64
-              " unread_bytes=%" PRIu64 " unanswered_bytes=%" PRIu64
-              " strangers_bytes=%" PRIu64,
+              " pending_output_bytes=%" PRIu64 " pending_request_bytes=%" PRIu64
+              " preauth_bytes=%" PRIu64,
               m->limit_bytes, m->limited_by, m->messages_bytes, m->net.unread_bytes,
               m->net.unanswered_bytes, m->net.strangers_bytes);
 }
@@ -37,7 +37,8 @@ set_short(struct node *n, bool is_short, const struct memory_use *use)
     n->is_memory_short = is_short;
     broker_set_memory(replica_broker(n->replica), !is_short);
     net_set_memory(n->net, !is_short);
-    log_event(is_short ? LOG_WARN : LOG_INFO, is_short ? "memory.short" : "memory.room",
+    log_event(is_short ? LOG_WARN : LOG_INFO,
+              is_short ? "memory.pressure" : "memory.recovered",
               "resident_bytes=%" PRIu64 " address_bytes=%" PRIu64
               " limit_bytes=%" PRIu64 " consequence=%s",
               use->resident_bytes, use->address_bytes, n->memory.limit_bytes,

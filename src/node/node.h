@@ -58,7 +58,7 @@ struct node {
     struct archive_task *archive_tasks;
     struct backup *backup; /* being taken, or NULL */
     uint32_t origin; /* of what the data directory was restored from; 0: it was not */
-    struct pages *pages; /* or NULL: no http-listen */
+    struct pages *pages; /* or NULL: no metrics-listen */
     struct watch watch;
     struct rounds rounds;
     struct mailbox box;

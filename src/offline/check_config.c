@@ -41,8 +41,8 @@ static bool
 check_client_files(const struct config *c)
 {
     struct tls_fault fault;
-    bool is_good = is_readable(c, "client-cert", c->client_cert);
-    is_good = is_readable(c, "client-key", c->client_key) && is_good;
+    bool is_good = is_readable(c, "tls-cert", c->client_cert);
+    is_good = is_readable(c, "tls-key", c->client_key) && is_good;
     if (!is_good)
         return false;
     if (tls_check(c->client_cert, c->client_key, c->amqp_client_ca, &fault) == ST_OK)
@@ -50,10 +50,9 @@ check_client_files(const struct config *c)
     if (fault.file != NULL && fault.file == c->amqp_client_ca)
         return complain(c, "amqp-client-ca", fault.file, fault.reason);
     bool is_key = fault.file == c->client_key;
-    return complain(c, is_key ? "client-key" : "client-cert",
+    return complain(c, is_key ? "tls-key" : "tls-cert",
                     is_key ? c->client_key : c->client_cert,
-                    fault.is_mismatch ? "it is not the key of client-cert"
-                                      : fault.reason);
+                    fault.is_mismatch ? "it is not the key of tls-cert" : fault.reason);
 }
 
 static bool

@@ -186,15 +186,15 @@ bool
 config_listen_check(const struct config *c)
 {
     struct places p = {.config = c, .is_good = true};
-    add_all(&p, "client-listen", &c->client_listen);
-    add_all(&p, "pull-listen", &c->pull_listen);
-    add_all(&p, "pull-tls-listen", &c->pull_tls_listen);
+    add_all(&p, "websocket-listen", &c->websocket_listen);
+    add_all(&p, "sqs-listen", &c->sqs_listen);
+    add_all(&p, "sqs-tls-listen", &c->sqs_tls_listen);
+    add_all(&p, "amqp-anonymous-listen", &c->amqp_anonymous_listen);
     add_all(&p, "amqp-listen", &c->amqp_listen);
-    add_all(&p, "amqp-login-listen", &c->amqp_login_listen);
     add_all(&p, "amqp-tls-listen", &c->amqp_tls_listen);
     add_all(&p, "admin-listen", &c->admin_listen);
     add_cluster(&p, c->cluster_listen);
-    add_plain(&p, "http-listen", c->http_listen);
+    add_plain(&p, "metrics-listen", c->metrics_listen);
     check_ports(&p);
     check_machine(&p);
     return p.is_good;

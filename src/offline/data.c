@@ -17,8 +17,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static const char *const KIND_NAMES[] = {"meta",     "boot",  "segment",
-                                         "snapshot", "aside", "archive"};
+static const char *const KIND_NAMES[] = {"meta",     "boot",       "segment",
+                                         "snapshot", "quarantine", "archive"};
 
 int
 data_fail(enum status st, const struct disk_error *e)
@@ -110,8 +110,8 @@ found_cb(void *ctx, const struct disk_finding *f)
     json_object_begin(&l->w, NULL);
     json_put_string(&l->w, "file", f->file);
     json_put_string(&l->w, "kind", KIND_NAMES[f->kind]);
-    json_put_bool(&l->w, "good", !f->is_damaged);
-    json_put_string(&l->w, "what", f->what);
+    json_put_bool(&l->w, "ok", !f->is_damaged);
+    json_put_string(&l->w, "detail", f->what);
     if (f->kind == DISK_FILE_SEGMENT) {
         json_put_u64(&l->w, "records", f->records);
         json_put_u64(&l->w, "first_index", f->first_index);
@@ -132,7 +132,7 @@ end_json(struct listing *l, const struct disk_verdict *v, const struct log_trial
     struct json_writer *w = &l->w;
     json_array_end(w);
     log_trial_put_json(trial, w, "failed_records");
-    json_put_bool(w, "good", v->why == ST_OK && v->damaged_files == 0);
+    json_put_bool(w, "ok", v->why == ST_OK && v->damaged_files == 0);
     json_put_bool(w, "starts", v->why == ST_OK);
     if (v->why != ST_OK)
         json_put_string(w, "damage", v->error.text);
@@ -146,7 +146,7 @@ end_json(struct listing *l, const struct disk_verdict *v, const struct log_trial
     json_put_u64(w, "snapshot_index", v->snapshot_index);
     json_put_u64(w, "damaged_bodies", v->damaged_bodies);
     json_put_bool(w, "torn_tail", v->is_torn);
-    json_put_bool(w, "gated", v->is_crashed);
+    json_put_bool(w, "recovering", v->is_crashed);
     json_put_bool(w, "rejoining", v->is_rejoining);
     json_object_end(w);
     print_json(&l->out);
@@ -295,8 +295,9 @@ say_plan(const struct disk_mend *m, const char *dir)
                       (unsigned long long)m->cut_segment,
                       (unsigned long long)m->cut_offset);
     say_lost(m);
-    (void)fprintf(
-        stderr, "Log and snapshots as they are now are kept in %s/aside-DATE.\n", dir);
+    (void)fprintf(stderr,
+                  "Log and snapshots as they are now are kept in %s/quarantine-DATE.\n",
+                  dir);
 }
 
 bool
@@ -333,10 +334,10 @@ report_json(const struct data_options *o,
     json_put_string(&w, "dir", o->dir);
     json_put_bool(&w, "possible", m->is_possible && !m->by_others);
     json_put_bool(&w, "done", is_done);
-    json_put_string(&w, "why", m->why);
+    json_put_string(&w, "reason", m->why);
     json_put_u64(&w, "lost_first", m->lost_first);
     json_put_u64(&w, "lost_last", m->lost_last);
-    json_put_string(&w, "aside", aside);
+    json_put_string(&w, "quarantine_dir", aside);
     json_object_end(&w);
     print_json(&out);
 }

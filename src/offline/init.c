@@ -21,7 +21,7 @@ init_say(const struct config *c, bool is_json, const char *what)
         json_object_begin(&w, NULL);
         json_put_u64(&w, "node", c->node_id);
         json_put_string(&w, "data_dir", c->data_dir);
-        json_put_string(&w, "made", what);
+        json_put_string(&w, "created", what);
         json_object_end(&w);
     } else {
         bytes_printf(&out, "node %llu: %s is made, for %s",

@@ -74,9 +74,9 @@ enum events_list {
     X(EVENT_PURGE, "msg.purge", EVENTS_AUDIT) \
     X(EVENT_DLQ_PURGE, "dlq.purge", EVENTS_AUDIT) \
     X(EVENT_REDRIVE, "dlq.redrive", EVENTS_AUDIT) \
-    X(EVENT_RUN_START, "run.start", EVENTS_AUDIT) \
-    X(EVENT_RUN_END, "run.end", EVENTS_AUDIT | EVENTS_NOTICES) \
-    X(EVENT_SHED, "archive.shed", EVENTS_AUDIT | EVENTS_NOTICES) \
+    X(EVENT_RUN_START, "task.start", EVENTS_AUDIT) \
+    X(EVENT_RUN_END, "task.end", EVENTS_AUDIT | EVENTS_NOTICES) \
+    X(EVENT_SHED, "archive.trimmed", EVENTS_AUDIT | EVENTS_NOTICES) \
     X(EVENT_DEAD_LETTERS, "dlq.grown", EVENTS_NOTICES) \
     X(EVENT_MISSED, "subscription.missed", EVENTS_NOTICES) \
     X(EVENT_DROP, "archive.drop", EVENTS_AUDIT)

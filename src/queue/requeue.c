@@ -5,7 +5,7 @@
  *        │ given max-deliveries times, or rejected
  *        ▼
  *      it dies ──► gone (on-exhausted, on-reject; with durability 0 always)
- *              ──► waiting in the queue that dead-letters-to names, if it is there
+ *              ──► waiting in the queue that dead-letter-queue names, if it is there
  *              ──► a dead letter of its own queue
  *
  * Every node decides this by the same settings, so a record says only what the leader

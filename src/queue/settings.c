@@ -56,7 +56,7 @@ static const struct setting_info table[SETTING_COUNT] = {
                               FATE_DEAD, FATE_DEAD},
     [SETTING_ON_REJECT] = {"on-reject", false, FATE_DEAD, FATE_DISCARDED, FATE_DEAD,
                            FATE_DEAD},
-    [SETTING_DEAD_LETTERS_TO] = {"dead-letters-to", false, 0, UINT32_MAX, 0, 0},
+    [SETTING_DEAD_LETTERS_TO] = {"dead-letter-queue", false, 0, UINT32_MAX, 0, 0},
     [SETTING_RETRY_DELAY_SECS] = {"retry-delay-secs", false, 0, LIMIT_LATER_SECS, 0, 0},
     [SETTING_RETRY_DELAY_MAX_SECS] = {"retry-delay-max-secs", false, 1,
                                       LIMIT_LATER_SECS, 3600, 3600},
@@ -79,7 +79,8 @@ static const struct setting_info table[SETTING_COUNT] = {
                                    1024 * GIB, 1024 * GIB},
     [SETTING_MAX_REPLAYS_PER_DAY] = {"max-replays-per-day", false, 0, 1000000, 0, 0},
     [SETTING_MAX_REDRIVES_PER_DAY] = {"max-redrives-per-day", false, 0, 1000000, 0, 0},
-    [SETTING_NOTICE_SECS] = {"notice-secs", false, 1, DAY_SECS, 300, 300},
+    [SETTING_NOTICE_SECS] = {"notification-interval-secs", false, 1, DAY_SECS, 300,
+                             300},
 };
 
 const struct setting_info *

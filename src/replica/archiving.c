@@ -361,10 +361,10 @@ shed(struct replica *r)
         return;
     r->archiving.shed_bytes += dropped;
     (void)snprintf(fields, sizeof fields,
-                   "bytes=%llu room_bytes=%llu consequence=\"the oldest messages "
+                   "bytes=%llu capacity_bytes=%llu consequence=\"the oldest messages "
                    "cannot be replayed\"",
                    (unsigned long long)dropped, (unsigned long long)room);
-    r->callbacks.event_cb(r->callbacks.ctx, "archive.shed", fields);
+    r->callbacks.event_cb(r->callbacks.ctx, "archive.trimmed", fields);
 }
 
 /* --- turns --- */

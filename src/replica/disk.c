@@ -20,10 +20,10 @@ move(struct replica *r, uint64_t target)
     r->move_at_ms = r->now_ms + MOVE_RETRY_MS;
     if (replica_transfer(r, target, r->now_ms) != ST_OK)
         return;
-    (void)snprintf(fields, sizeof fields, "term=%llu to=%llu why=%s",
+    (void)snprintf(fields, sizeof fields, "term=%llu to=%llu reason=%s",
                    (unsigned long long)r->term, (unsigned long long)target,
                    status.is_full ? "disk_full" : "disk_slow");
-    r->callbacks.event_cb(r->callbacks.ctx, "leader.moves", fields);
+    r->callbacks.event_cb(r->callbacks.ctx, "leader.transfer", fields);
 }
 
 /* One that is not running any more has become the newest, or there was no room. */

@@ -62,12 +62,13 @@ say_difference(struct replica *r, const struct agreement_peer *p)
     char fields[200];
     uint64_t own = 0;
     (void)rlog_chain_at(r->rlog, p->differs_index, &own);
-    (void)snprintf(fields, sizeof fields,
-                   "peer=%llu index=%llu chain=%016llx its_chain=%016llx "
-                   "consequence=\"whom a majority contradicts ends\"",
-                   (unsigned long long)p->id, (unsigned long long)p->differs_index,
-                   (unsigned long long)own, (unsigned long long)p->chain);
-    r->callbacks.event_cb(r->callbacks.ctx, "chain.differs", fields);
+    (void)snprintf(
+        fields, sizeof fields,
+        "peer=%llu index=%llu applied_hash=%016llx peer_applied_hash=%016llx "
+        "consequence=\"whom a majority contradicts ends\"",
+        (unsigned long long)p->id, (unsigned long long)p->differs_index,
+        (unsigned long long)own, (unsigned long long)p->chain);
+    r->callbacks.event_cb(r->callbacks.ctx, "state.hash_mismatch", fields);
 }
 
 static void

@@ -274,7 +274,7 @@ check_frozen(struct replica *r, uint64_t now_ms)
     if (is_late || !r->is_frozen)
         r->thaw_batch = 0; /* one made before the gap proves nothing */
     if (!r->is_frozen)
-        replica_event(r, "leader.frozen", r->last_applied);
+        replica_event(r, "leader.fenced", r->last_applied);
     r->is_frozen = true;
     broker_hold(r->broker, true);
 }
@@ -293,7 +293,7 @@ check_thawed(struct replica *r)
     r->is_frozen = false;
     r->thaw_batch = 0;
     broker_hold(r->broker, false);
-    replica_event(r, "leader.thawed", r->last_applied);
+    replica_event(r, "leader.unfenced", r->last_applied);
 }
 
 void
@@ -328,7 +328,7 @@ replica_transfer(struct replica *r, uint64_t target, uint64_t now_ms)
     enum status st =
         handover_begin(&r->handover, r->rlog, r->broker, target, &left_behind);
     if (left_behind > 0)
-        replica_event(r, "leader.left_behind", left_behind);
+        replica_event(r, "leader.transfer_dropped_messages", left_behind);
     return st;
 }
 

@@ -155,7 +155,7 @@ struct call {
     struct call_setting *settings; /* room for SETTING_COUNT */
     uint8_t setting_count;
     bool has_dead_letters_to;
-    uint8_t target_size; /* dead-letters-to ("" takes it off); MOVE_START: where to */
+    uint8_t target_size; /* dead-letter-queue ("" takes it off); MOVE_START: where to */
     char target[CALL_NAME_BYTES];
 
     /* LIST, SOURCES: names with this beginning, after that one. */

@@ -27,7 +27,7 @@ random_cb(void *context)
 static struct http_options
 pull_options(struct node *n, bool has_tls)
 {
-    const char *origin = n->config->pull_cors_origin;
+    const char *origin = n->config->sqs_cors_origin;
     static const struct http_door *const doors[] = {&http_door_smq, &http_door_sqs};
     return (struct http_options){
         .doors = doors,
@@ -69,10 +69,10 @@ add_amqp(struct doors *d, struct node *n)
                             .options = &d->amqp,
                             .is_plain = true,
                             .asks_certificate = true};
-    add(d, door, &c->amqp_listen);
+    add(d, door, &c->amqp_anonymous_listen);
     door.name = "amqp-login";
     door.options = &d->amqp_login;
-    add(d, door, &c->amqp_login_listen);
+    add(d, door, &c->amqp_listen);
     door.name = "amqp-tls";
     door.is_plain = false;
     add(d, door, &c->amqp_tls_listen);
@@ -122,9 +122,9 @@ doors_init(struct doors *d, struct node *n)
                                   .is_plain = true};
     const struct net_door pull_tls = {
         .name = "pull-tls", .protocol = http_protocol(), .options = &d->pull_tls};
-    add(d, websocket, &c->client_listen);
-    add(d, pull, &c->pull_listen);
-    add(d, pull_tls, &c->pull_tls_listen);
+    add(d, websocket, &c->websocket_listen);
+    add(d, pull, &c->sqs_listen);
+    add(d, pull_tls, &c->sqs_tls_listen);
     add_amqp(d, n);
     add_admin(d, n);
 }

@@ -169,7 +169,7 @@ open_log(const struct config *c)
         return STDERR_FILENO;
     int fd = open(c->log_file, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
     if (fd < 0)
-        log_event(LOG_ERROR, "log.unwritable", "file=%s what=%s consequence=exiting",
+        log_event(LOG_ERROR, "log.unwritable", "file=%s detail=%s consequence=exiting",
                   log_quote(c->log_file), log_quote(strerror(errno)));
     return fd;
 }
@@ -250,7 +250,7 @@ refuse_config(const struct arguments *a, const char *error)
         a->data.dir != NULL || a->data.index != 0 || a->backup.file != NULL)
         (void)fprintf(stderr, "holdfastd: %s\n", error);
     else
-        log_event(LOG_ERROR, "config.refused", "what=%s consequence=exiting",
+        log_event(LOG_ERROR, "config.refused", "detail=%s consequence=exiting",
                   log_quote(error));
 }
 

@@ -14,12 +14,12 @@ say(const struct trouble *t, const char *aside, const char *consequence)
     const struct disk_error *e = &t->error;
     bool is_conflict = t->why == ST_CONFLICT;
     if (is_conflict || e->file[0] == 0)
-        log_event(LOG_ERROR, is_conflict ? "log.conflict" : "disk.damaged",
-                  "what=%s aside=%s consequence=%s", log_quote(e->text),
+        log_event(LOG_ERROR, is_conflict ? "raft.conflict" : "disk.damaged",
+                  "detail=%s quarantine_dir=%s consequence=%s", log_quote(e->text),
                   log_quote(aside), log_quote(consequence));
     else
         log_event(LOG_ERROR, "disk.damaged",
-                  "file=%s offset=%llu what=%s aside=%s consequence=%s",
+                  "file=%s offset=%llu detail=%s quarantine_dir=%s consequence=%s",
                   log_quote(e->file), (unsigned long long)e->offset, log_quote(e->text),
                   log_quote(aside), log_quote(consequence));
 }
@@ -66,7 +66,8 @@ rejoin_try(const struct config *c, const struct trouble *trouble)
         return ST_OK;
     }
     say(trouble, "none", "exiting");
-    log_event(LOG_ERROR, "disk.not_set_aside", "status=%s what=%s consequence=exiting",
-              log_quote(status_name(st)), log_quote(error.text));
+    log_event(LOG_ERROR, "disk.quarantine_failed",
+              "status=%s detail=%s consequence=exiting", log_quote(status_name(st)),
+              log_quote(error.text));
     return st;
 }

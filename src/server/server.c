@@ -88,7 +88,7 @@ fatal_cb(void *ctx, enum status why, const char *what)
     uv_stop(&n->loop);
     if (note_trouble(n, why, what))
         return;
-    log_event(LOG_ERROR, "node.fatal", "status=%s what=%s consequence=exiting",
+    log_event(LOG_ERROR, "node.fatal", "status=%s detail=%s consequence=exiting",
               log_quote(status_name(why)), log_quote(what));
 }
 
@@ -96,14 +96,14 @@ static void
 event_cb(void *ctx, const char *event, const char *fields)
 {
     (void)ctx;
-    if (strcmp(event, "archive.shed") == 0)
+    if (strcmp(event, "archive.trimmed") == 0)
         log_limited(LOG_WARN, event, "%s", fields);
     else if (strcmp(event, "clock.skewed") == 0 || strcmp(event, "clock.slowed") == 0 ||
              strcmp(event, "clock.stepped") == 0)
         log_event(LOG_WARN, event, "%s", fields);
     else
-        log_event(strcmp(event, "chain.differs") == 0 ? LOG_ERROR : LOG_INFO, event,
-                  "%s", fields);
+        log_event(strcmp(event, "state.hash_mismatch") == 0 ? LOG_ERROR : LOG_INFO,
+                  event, "%s", fields);
 }
 
 static void
@@ -201,7 +201,7 @@ open_disk(struct node *n)
         .progress_ctx = n,
     };
     if (config_boot_id(c->boot_id_file, boot_id, sizeof boot_id) != ST_OK) {
-        log_event(LOG_ERROR, "boot_id.unreadable", "file=%s what=%s",
+        log_event(LOG_ERROR, "boot_id.unreadable", "file=%s detail=%s",
                   log_quote(c->boot_id_file), log_quote(strerror(errno)));
         return ST_IO;
     }
@@ -212,7 +212,7 @@ open_disk(struct node *n)
     if (st == ST_CORRUPT)
         *n->trouble = (struct trouble){.why = st, .error = error};
     else if (st != ST_OK)
-        log_event(LOG_ERROR, "disk.refused", "status=%s what=%s",
+        log_event(LOG_ERROR, "disk.refused", "status=%s detail=%s",
                   log_quote(status_name(st)), log_quote(error.text));
     return st;
 }
@@ -221,8 +221,8 @@ open_disk(struct node *n)
 static uint8_t
 has_ipv4(const struct config *c)
 {
-    for (size_t i = 0; i < c->client_listen.count; i++)
-        if (c->client_listen.addresses[i][0] != '[')
+    for (size_t i = 0; i < c->websocket_listen.count; i++)
+        if (c->websocket_listen.addresses[i][0] != '[')
             return 1;
     return 0;
 }
@@ -266,7 +266,7 @@ open_replica(struct node *n)
     enum status st = replica_open(&options, disk_rlog(n->disk), &callbacks,
                                   node_now_ms(), node_wall_ms(), &n->replica);
     if (st != ST_OK && !note_trouble(n, st, ""))
-        log_event(LOG_ERROR, "log.refused", "status=%s", log_quote(status_name(st)));
+        log_event(LOG_ERROR, "raft.refused", "status=%s", log_quote(status_name(st)));
     if (st != ST_OK)
         return st;
     uint64_t settings[SETTING_COUNT];

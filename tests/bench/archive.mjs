@@ -13,7 +13,7 @@ const ROUNDS = Number(options.rounds ?? (options.short ? 1 : 7));
 const median = (values) => values.sort((a, b) => a - b)[values.length >> 1].toFixed(2);
 
 async function withStories(size, use) {
-  const stories = new Stories(await Cluster.up({ set: { "election-ms": 10000 } }), size);
+  const stories = new Stories(await Cluster.up({ set: { "election-timeout-ms": 10000 } }), size);
   await use(stories, stories.cluster).finally(() => stories.down());
 }
 

@@ -107,7 +107,7 @@ export function smq({ cluster, queue, body }) {
 }
 
 async function connectPull(site, protocol, batch) {
-  const connection = await HttpConnection.open(site.node.pulls, { ca: site.cluster.ca });
+  const connection = await HttpConnection.open(site.node.sqs_tls, { ca: site.cluster.ca });
   async function ask(request) {
     await setImmediate(); // the requests of one turn leave together, as those of a WebSocket client do
     const { status, text } = await connection.ask(request);

@@ -135,12 +135,12 @@ async function measurePolls(site, door, count) {
     const [woken] = await Promise.all([new Promise((done) => { wake = done; }), sender.ask(send)]);
     ms.push(woken - began);
   }
-  row(`${count} ${door === "pulls" ? "with" : "without"} TLS`, count > 1 ? kib : undefined, 20, quantile(ms, 0.5), quantile(ms, 0.99), 5);
+  row(`${count} ${door === "sqs_tls" ? "with" : "without"} TLS`, count > 1 ? kib : undefined, 20, quantile(ms, 0.5), quantile(ms, 0.99), 5);
 }
 
 async function polls() {
   row("waiting polls", "KiB each", "goal", "p50 ms", "p99 ms", "goal");
-  for (const [door, count] of [["pulls", 1], ["pulls", CONNECTIONS], ["pull", CONNECTIONS]]) await withSite((site) => measurePolls(site, door, count));
+  for (const [door, count] of [["sqs_tls", 1], ["sqs_tls", CONNECTIONS], ["sqs", CONNECTIONS]]) await withSite((site) => measurePolls(site, door, count));
 }
 
 const tables = { cost, keys, idle, polls };

@@ -13,7 +13,7 @@ import { Load } from "../drills/lib/load.mjs";
 
 const rounds = Number(process.argv[2] ?? 50);
 const ctl = program("ctl", "holdfastctl");
-const cluster = await Cluster.up({ nodes: 3, set: { "election-ms": 1000 } }); // the default
+const cluster = await Cluster.up({ nodes: 3, set: { "election-timeout-ms": 1000 } }); // the default
 const { nodes } = cluster.info;
 
 function ask(node, ...args) {
@@ -25,7 +25,7 @@ async function settled() {
   return until(async () => {
     const all = await Promise.all(nodes.map((node) => ask(node, "cluster", "status")));
     const leader = all.find((status) => status?.role === "leader" && status.serving);
-    const isWhole = leader?.peers.every((peer) => peer.connected && peer.lag < 1000) && all.every((status) => status?.leader === leader.node && status.gate === "open");
+    const isWhole = leader?.peers.every((peer) => peer.connected && peer.lag < 1000) && all.every((status) => status?.leader === leader.node && status.recovering === false);
     return isWhole && nodes.find(({ id }) => id === leader.node);
   }, 30000);
 }

@@ -50,7 +50,7 @@ describe("the console", () => {
   });
 
   it("leads from an empty cluster to a test message that a consumer acknowledges", async () => {
-    await tab.visit("runs", "There has been no run yet.");
+    await tab.visit("tasks", "There has been no task yet.");
     await tab.visit("topics", "There is no topic");
     await tab.visit("", "No queues yet");
     await tab.examineIfFull("overview-empty");
@@ -125,7 +125,7 @@ describe("the console", () => {
     const [id] = await invoices.addDeadLetters(1, "no such customer", email);
     const consumer = await invoices.consumer(5);
 
-    await tab.visit("runs", "Runs");
+    await tab.visit("tasks", "Tasks");
     await page.keyboard.press("?");
     await tab.examineIfFull("shortcuts");
     await page.keyboard.press("Escape");
@@ -208,7 +208,7 @@ describe("the console", () => {
 
   it("follows a message into another queue that has the dead letters, and retries it", ONLY_FULL, async () => {
     newQueue("failed-jobs");
-    const jobs = newQueue("jobs", "dead-letters-to=failed-jobs");
+    const jobs = newQueue("jobs", "dead-letter-queue=failed-jobs");
     await tab.visit("queue/jobs", "Dead letters go to failed-jobs");
     await tab.click("Send a test message");
     await tab.click("Send");
@@ -306,11 +306,11 @@ describe("the console", () => {
     await tab.click("Resume app");
     await until(() => app.show().messages === 1);
 
-    await tab.visit("runs", "Replay in cms");
-    await tab.examine("runs");
+    await tab.visit("tasks", "Replay in cms");
+    await tab.examine("tasks");
     await tab.click("Stop: Replay in cms");
     await tab.sees("Replay in cms: stopped after");
-    assert.equal(ctl("replay", "list").runs[0].state, "cancelled");
+    assert.equal(ctl("replay", "list").tasks[0].state, "cancelled");
   });
 
   it("makes, renews and revokes a key, and the audit log says who did", async () => {
@@ -465,7 +465,7 @@ describe("the console", () => {
     await cluster.command("kill", String(third));
     await tab.sees(/This node reaches no leader.* Cluster: /);
     await tab.examineIfFull("no-leader");
-    await tab.visit("runs", "Waiting for the cluster.");
+    await tab.visit("tasks", "Waiting for the cluster.");
     await cluster.command("start", String(third));
     await tab.isLive();
     await tab.sees("These are the latest.");

@@ -75,13 +75,13 @@ test("each right allows what holdfast-admin(7) says, and no more", async () => {
   const queue = "demo";
   const ask = (request) => ["admin/ask", { queue, request }];
   const table = [
-    ["inspect manage admin", ["queue/show", { name: queue }], ["session/list", { queue }], ["login/list", { queue }], ["run/list", { queue }], ask({ cmd: "getcfg" })],
+    ["inspect manage admin", ["queue/show", { name: queue }], ["session/list", { queue }], ["login/list", { queue }], ["task/list", { queue }], ask({ cmd: "getcfg" })],
     ["inspect manage", ["msg/history", { queue, id: NO_MESSAGE }], ["archive/find", { name: queue }], ask({ cmd: "getmsg", id: NO_MESSAGE })],
     ["publish", ask({ cmd: "addmsg", body: "x" })],
     ["manage admin", ["queue/set", { name: queue, settings: { "lease-secs": 40 } }], ask({ cmd: "setcfg", "saved-session-timeout-secs": 120 })],
     ["manage", ["msg/purge", { queue }], ["dlq/purge", { queue }], ["dlq/redrive", { queue, count: 1 }], ["msg/move", { queue }], ["session/end", { queue, id: 99 }], ask({ cmd: "delmsg", id: NO_MESSAGE })],
     ["admin", ["login/rotate", { queue, role: "admin" }], ["queue/create", { name: queue }], ["queue/set", { name: queue, settings: { "max-messages": 5000 } }]],
-    ["", ["msg/move", { queue, to: "secret-queue" }], ["queue/set", { name: queue, settings: { "dead-letters-to": "secret-queue" } }], ["cluster/status"], ["key/list"]],
+    ["", ["msg/move", { queue, to: "secret-queue" }], ["queue/set", { name: queue, settings: { "dead-letter-queue": "secret-queue" } }], ["cluster/status"], ["key/list"]],
   ];
   for (const right of ["publish", "consume", "inspect", "manage", "admin"]) {
     const holder = await api.withKey(right, `${queue}:${right}`);
@@ -166,7 +166,7 @@ test("a backup comes whole, also after others were broken off", async () => {
   const [, answer, rest] = await until(async () => /^(\{"exit":0.*?)\n(.*)/ms.exec((await api.fetch(...request)).body.toString("latin1")));
   const { stream } = JSON.parse(answer);
   assert.ok(stream > 800000);
-  assert.deepEqual(JSON.parse(rest.slice(stream)).json, { whole: true });
+  assert.deepEqual(JSON.parse(rest.slice(stream)).json, { complete: true });
 });
 
 test("a stream outlasts a hand-over and the loss of the majority; the node alone still answers", async () => {

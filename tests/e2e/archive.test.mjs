@@ -202,7 +202,7 @@ test("a backup leaves out what is dropped while it is copied", async () => {
   let bytes = Buffer.alloc(0);
   for await (const piece of socket) {
     bytes = Buffer.concat([bytes, piece]);
-    if (bytes.includes('"whole":true', -100)) break;
+    if (bytes.includes('"complete":true', -100)) break;
   }
   const begin = bytes.indexOf("HFARCHIV");
   let head = begin + 16;
@@ -228,7 +228,7 @@ test("data check names archive files that are damaged or gone", async () => {
   await same();
   assert.deepEqual([good.code, recreated.code, bad.code], [0, 0, 1]);
   const found = JSON.parse(bad.out);
-  assert.deepEqual(found.files.filter((f) => !f.good).map((f) => join(found.dir, f.file)), [damaged, gone]);
+  assert.deepEqual(found.files.filter((f) => !f.ok).map((f) => join(found.dir, f.file)), [damaged, gone]);
   assert.ok(found.starts);
 });
 

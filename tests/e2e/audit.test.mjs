@@ -20,11 +20,11 @@ const events = (...args) => lines(...args, "--json").map((line) => JSON.parse(li
 const actions = (...args) => events(...args).map((event) => event.action);
 
 async function pull(request) {
-  const { status, text } = await HttpConnection.once(follower.pull, request);
+  const { status, text } = await HttpConnection.once(follower.sqs, request);
   assert.ok(status >= 200 && status < 300, text);
   return text;
 }
-const sqs = async (action, queue, more) => JSON.parse((await pull(sqsRequest(key, action, { QueueUrl: `${follower.pull}/0/${queue}`, ...more }))) || "{}");
+const sqs = async (action, queue, more) => JSON.parse((await pull(sqsRequest(key, action, { QueueUrl: `${follower.sqs}/0/${queue}`, ...more }))) || "{}");
 
 before(async () => {
   cluster = await Cluster.up();
@@ -39,7 +39,7 @@ after(() => cluster?.down());
 test("A1 names the actor of every way in", async () => {
   const start = String(events("audit").at(-1).number);
   const socket = connect(follower.socket);
-  socket.write(`${JSON.stringify({ argv: ["queue", "set", "demo", "notice-secs=1"], user: "somebody-else" })}\n`);
+  socket.write(`${JSON.stringify({ argv: ["queue", "set", "demo", "notification-interval-secs=1"], user: "somebody-else" })}\n`);
   await once(socket, "data");
   socket.destroy();
   await (await cluster.admin()).ask({ cmd: "setcfg", "saved-session-timeout-secs": 120 });
@@ -84,7 +84,7 @@ test("A1 shows a login only its queue, and says what is wrong with a question", 
   const admin = await cluster.admin();
   assert.deepEqual([...new Set((await admin.ask({ cmd: "audit" })).events.map((e) => e.name))], ["demo"]);
   for (const bad of [{ after: -1 }, { count: 1001 }, { name: "" }, { name: "x".repeat(121) }, { to_ms: "now" }, { from_ms: 2000, to_ms: 1000 }, { subscribe: 1 }, { subscribe: true, name: "demo" }])
-    assert.equal((await admin.ask({ cmd: "notices", ...bad })).code, 650, JSON.stringify(bad));
+    assert.equal((await admin.ask({ cmd: "notifications", ...bad })).code, 650, JSON.stringify(bad));
   assert.throws(() => lines("audit", "--from", "noon"), /take a time like/);
   assert.throws(() => lines("audit", "--after", "x"), /number of an event/);
 });
@@ -93,7 +93,7 @@ test("D5 metrics show a subscription's dead letters and lag, and its topic's arc
   const publish = () => sqs("SendMessage", "news", { MessageBody: "poison", MessageGroupId: "story" });
   await publish();
   await sqs("ReceiveMessage", "cms", { VisibilityTimeout: 0, WaitTimeSeconds: 20 });
-  await until(() => actions("notices", "cms").includes("dlq.grown"));
+  await until(() => actions("notifications", "cms").includes("dlq.grown"));
   ctl("replay", "start", "--subscription", "cms", "--from", "1h ago");
   ctl("subscription", "pause", "cms");
   await publish();
@@ -103,18 +103,18 @@ test("D5 metrics show a subscription's dead letters and lag, and its topic's arc
   assert.deepEqual(["dead_letters", "lag_messages", "paused", "missed_messages", "replayed_total"].map((name) => ofCms(name)), [1, 1, 1, 0, 1]);
   assert.deepEqual(["published_total", "subscriptions"].map(ofTopic), [2, 1]);
   assert.ok(ofTopic("archive_bytes") > 0 && Math.abs(ofTopic("archive_oldest_timestamp_seconds") - Date.now() / 1000) < 3600);
-  assert.equal(value(metrics, "holdfast_notices_total", { action: "dlq.grown" }), 1);
+  assert.equal(value(metrics, "holdfast_notifications_total", { action: "dlq.grown" }), 1);
   assert.equal(ofCms("dead_letters", await scrape(follower)), undefined);
 });
 
 test("N1 is pushed to the administrator who has asked, and to no other", async () => {
   const { secret } = ctl("key", "create", "gone", "--allow", "demo:inspect");
   const [listener, other, revoked] = [await cluster.admin(), await cluster.admin(), await cluster.admin({ username: "gone", password: secret })];
-  assert.equal((await revoked.ask({ cmd: "notices", subscribe: true })).more, false);
+  assert.equal((await revoked.ask({ cmd: "notifications", subscribe: true })).more, false);
   ctl("key", "delete", "gone", "--yes");
-  assert.deepEqual((await listener.ask({ cmd: "notices", subscribe: true })).events, []);
+  assert.deepEqual((await listener.ask({ cmd: "notifications", subscribe: true })).events, []);
   await other.ask({ cmd: "movetodlq", id: (await other.ask({ cmd: "addmsg", body: "poison", durability: 1 })).id });
-  const [notice] = (await listener.take((frame) => frame.cmd === "notices", "a notice")).events;
+  const [notice] = (await listener.take((frame) => frame.cmd === "notifications", "a notice")).events;
   assert.deepEqual([notice.action, notice.details], ["dlq.grown", { count: 1, total: 1 }]);
   for (const client of [other, revoked]) {
     await client.ask({ cmd: "getcfg" });
@@ -126,9 +126,9 @@ test("N1 notices --follow loses and repeats none when the leader dies", async (t
   const loginFile = join(cluster.dir, "admin.json");
   writeFileSync(loginFile, JSON.stringify(cluster.login("admin")), { mode: 0o600 });
   const asClient = ["--url", cluster.info.nodes.map((n) => n.url).join(), "--ca", cluster.info.ca, "--login-file", loginFile];
-  const start = String(events("notices").at(-1).number);
+  const start = String(events("notifications").at(-1).number);
   const followed = await Promise.all([["--socket", leader.socket], ["--socket", follower.socket], asClient].map(async (way) => {
-    const child = spawn(program("ctl", "holdfastctl"), ["notices", "--follow", "--json", ...way]);
+    const child = spawn(program("ctl", "holdfastctl"), ["notifications", "--follow", "--json", ...way]);
     const seen = [];
     t.after(() => child.kill());
     createInterface(child.stdout).on("line", (line) => seen.push(JSON.parse(line)));
@@ -142,7 +142,7 @@ test("N1 notices --follow loses and repeats none when the leader dies", async (t
   cluster.run("kill", String(leader.id));
   await redrive();
   cluster.run("start", String(leader.id));
-  const all = events("notices", "--after", start);
+  const all = events("notifications", "--after", start);
   assert.ok(all.length >= 3);
   await until(() => followed.every((seen) => seen.length >= all.length));
   for (const seen of followed) assert.deepEqual(seen, all);

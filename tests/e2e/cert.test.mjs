@@ -48,14 +48,14 @@ test("an authority, a node's certificate and one for clients", () => {
   assert.equal(node.subjectAltName, "DNS:node-7.holdfast.internal, DNS:db7.example.net, IP Address:192.0.2.7, IP Address:2001:DB8:0:0:0:0:0:7");
   assert.deepEqual(node.keyUsage, ["1.3.6.1.5.5.7.3.1", "1.3.6.1.5.5.7.3.2"]);
   assert.equal(days(node), 365);
-  made("client-tls", ...signed(), "--dns", "*.q.example.net,localhost", "--days", "30");
-  const client = checkFiles("out/client-tls.pem", "out/client-tls.key");
+  made("server", ...signed(), "--dns", "*.q.example.net,localhost", "--days", "30");
+  const client = checkFiles("out/server.pem", "out/server.key");
   assert.deepEqual(client.keyUsage, ["1.3.6.1.5.5.7.3.1"]);
   assert.equal(client.checkHost("orders.q.example.net"), "*.q.example.net");
   assert.equal(days(client), 30);
   const serials = new Set([ca, node, client].map((c) => c.serialNumber));
   assert.equal(serials.size, 3);
-  const verified = spawnSync("openssl", ["verify", "-x509_strict", "-CAfile", path("ca/ca.pem"), path("out/node-7.pem"), path("out/client-tls.pem")], { encoding: "utf8" });
+  const verified = spawnSync("openssl", ["verify", "-x509_strict", "-CAfile", path("ca/ca.pem"), path("out/node-7.pem"), path("out/server.pem")], { encoding: "utf8" });
   assert.equal(verified.status, 0, verified.stderr);
 });
 
@@ -78,8 +78,8 @@ test("show says what is in a file", () => {
 });
 
 test("nothing is written over without --yes", () => {
-  for (const args of [["ca", path("ca")], ["node", "7", ...signed()], ["client-tls", ...signed(), "--dns", "a.example"]]) {
-    const file = args[0] === "ca" ? "ca/ca.key" : args[0] === "node" ? "out/node-7.key" : "out/client-tls.key";
+  for (const args of [["ca", path("ca")], ["node", "7", ...signed()], ["server", ...signed(), "--dns", "a.example"]]) {
+    const file = args[0] === "ca" ? "ca/ca.key" : args[0] === "node" ? "out/node-7.key" : "out/server.key";
     const was = readFileSync(path(file), "utf8");
     const refused = ctl("cert", ...args);
     assert.equal(refused.status, 5, args[0]);
@@ -97,7 +97,7 @@ test("what is wrong is refused before anything is written", () => {
     [["node", "0", ...signed()], 2, /no node id/],
     [["node", "1x", ...signed()], 2, /no node id/],
     [["node", "1", "--out", path("wrong")], 2, /--ca-cert/],
-    [["client-tls", ...signed()], 2, /--dns/],
+    [["server", ...signed()], 2, /--dns/],
     [["node", "8", ...signed(), "--dns", "a b,c"], 0, null], // blanks part names, too
     [["node", "9", ...signed(), "--dns", "evil,DNS:*"], 2, /not a host name/],
     [["node", "9", ...signed(), "--dns", "x\nIP:1.2.3.4"], 2, /not a host name/],

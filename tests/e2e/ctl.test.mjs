@@ -57,7 +57,7 @@ function document(r, what) {
   assert.doesNotThrow(() => { value = JSON.parse(r.stdout); }, `${what}: no one document: '${r.stdout}' (${r.stderr})`);
   assert.equal(typeof value, "object", what);
   documents.push(r.stdout);
-  if (r.status !== 0 && value.good === undefined) {
+  if (r.status !== 0 && value.ok === undefined) {
     assert.equal(typeof value.error, "string", `${what}: no error in ${r.stdout}`);
     assert.notEqual(value.error, "", what);
     assert.equal(value.exit, r.status, what);
@@ -191,7 +191,7 @@ function calls() {
     ["data init", ["--config", join(cluster.dir, "node1", "holdfast.conf")], EXIT.exists],
     ["msg history", [id, "--queue", "demo"], EXIT.notFound], ["msg purge", ["--queue", "demo", "--dry-run"]], ["dlq redrive", ["--all", "--queue", "demo", "--dry-run"]],
     ["dlq purge", ["--queue", "demo", "--yes"]], ["session list", ["--queue", "demo"]], ["session end", ["77", "--queue", "demo", "--yes"], EXIT.notFound],
-    ["msg move", ["--queue", "second"]], ["run list"], ...["show", "watch", "cancel"].map((verb) => [`run ${verb}`, [id], EXIT.notFound]),
+    ["msg move", ["--queue", "second"]], ["task list"], ...["show", "watch", "cancel"].map((verb) => [`task ${verb}`, [id], EXIT.notFound]),
     ["login list", ["--queue", "demo"]], ["login rotate", ["subscriber", "--queue", "second", "--yes"]], ["queue delete", ["second", "--yes"]],
     ["topic create", ["t"]], ["topic list"], ["topic show", ["t"]], ["topic set", ["t", "archive-days=1"]], ["subscription create", ["s", "--topic", "t"]],
     ["subscription list"], ["subscription set", ["s", "--kinds", "a"]], ...["show", "pause", "resume"].map((verb) => [`subscription ${verb}`, ["s"]]),
@@ -207,7 +207,7 @@ function calls() {
   ];
 }
 /** Tested where what they need is there; here only that they fail with one document. */
-const elsewhere = ["audit", "notices", "cluster replace", "cluster invite", "cert node", "cert client-tls"];
+const elsewhere = ["audit", "notifications", "cluster replace", "cluster invite", "cert node", "cert server"];
 
 test("every command prints one document with --json", () => {
   const commands = table();
@@ -364,7 +364,7 @@ test("each kind of failure has its exit code", async () => {
     ...["data init --config", "cluster join --config", "cluster recover --yes --config", "cert show", "backup verify", "data check"].map((c) => [EXIT.notFound, [...c.split(" "), join(home, "nowhere")]]),
     [EXIT.notFound, ["restore", program, "--config", join(home, "nowhere")]],
     [EXIT.notFound, ["cert", "node", "9", "--ca-cert", join(home, "nowhere"), "--ca-key", join(home, "nowhere"), "--out", home]],
-    [EXIT.usage, ["cert", "client-tls", "--ca-cert", cluster.info.ca, "--ca-key", cluster.info.ca, "--out", join(home, "certs"), "--dns", "no,DNS:*"]],
+    [EXIT.usage, ["cert", "server", "--ca-cert", cluster.info.ca, "--ca-key", cluster.info.ca, "--out", join(home, "certs"), "--dns", "no,DNS:*"]],
     [EXIT.notFound, ["stats", "live", ...wss(), "--ca", join(home, "nowhere")]],
     [EXIT.failed, ["stats", "live", ...wss(), "--ca", logins]],
     [EXIT.failed, ["stats", "live", ...wss(), "--login-file", cluster.info.ca]],
@@ -424,7 +424,7 @@ test("a failure says what it was about and what helps", () => {
   const clusterPort = readFileSync(join(cluster.dir, "node1", "holdfast.conf"), "utf8").match(/^cluster-listen = (\S+)$/m)[1];
   const there = (url, ca = cluster.info.ca) => error("stats", "live", "--url", url, "--ca", ca, "--login-file", logins);
   assert.match(there(cluster.info.url, join(cluster.dir, "cluster-ca.pem")), /cluster-ca\.pem has not signed the server's certificate: that was 'Holdfast CA ca'/);
-  assert.match(there(`wss://${clusterPort}/`), /the cluster port of a node.*client-listen/);
+  assert.match(there(`wss://${clusterPort}/`), /the cluster port of a node.*websocket-listen/);
   assert.match(there(`${cluster.info.url}queues/demo`), /demo: its path is not the name of a queue/);
   assert.match(there("wss://127.0.0.1:1/,wss://127.0.0.1:2/"), /^127\.0\.0\.1:1, 127\.0\.0\.1:2: Connection refused$/);
   assert.match(error("stats", "live", "--context", "nowhere"), /there is no context 'nowhere'/);
@@ -592,7 +592,7 @@ test("what was made is said, as text and as a document", () => {
   };
   assert.match(ctl(["data", "init", ...make("made1", 1)]).stdout, /^node 1: \S*made1\S* is made, for a new cluster\n$/);
   const made = document(ctl(["data", "init", ...make("made2", 1), "--json"]), "data init");
-  assert.deepEqual([made.node, made.made], [1, "a new cluster"]);
+  assert.deepEqual([made.node, made.created], [1, "a new cluster"]);
   assert.match(ctl(["cluster", "join", ...make("made3", 2)]).stdout, /^node 2: \S*made3\S* is made, for a cluster that takes it in\n$/);
 });
 

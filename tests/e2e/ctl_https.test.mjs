@@ -56,7 +56,7 @@ after(() => cluster?.down());
 
 test("output and exit code are those of the control socket", async () => {
   const { id } = await json(`msg add hello ${remote}`);
-  for (const line of ["cluster leader", "queue list", "queue show absent", "queue create demo", "key list", "topic list", "run list", "cfg get", "audit",
+  for (const line of ["cluster leader", "queue list", "queue show absent", "queue create demo", "key list", "topic list", "task list", "cfg get", "audit",
     `msg get ${id} --json`, "msg list --json --queue demo", "msg purge --dry-run", "session list", "cluster add x", "cluster invite 4 127.0.0.1:1"])
     assert.deepEqual(await ctl(`${line} ${remote}`), await ctl(`${line} --socket ${follower.socket}`), line);
 });
@@ -86,7 +86,7 @@ test("a backup that breaks off leaves no file", async (t) => {
 
 test("a backup whose archives come from another node than its state is not made", async (t) => {
   let node = 0;
-  const url = await fake(t, (_, response) => response.end(`{"exit":0,"text":"","json":{"node":${++node}},"stream":4}\npart{"exit":0,"text":"","json":{"whole":true}}\n`));
+  const url = await fake(t, (_, response) => response.end(`{"exit":0,"text":"","json":{"node":${++node}},"stream":4}\npart{"exit":0,"text":"","json":{"complete":true}}\n`));
   await bad(`backup mixed.backup --with-archive ${at(url)}`, EXIT.failed, /node 1 .* node 2/);
   assert.deepEqual(readdirSync(cluster.dir).filter((name) => name.startsWith("mixed")), []);
 });

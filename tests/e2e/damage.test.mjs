@@ -18,7 +18,7 @@ const ctl = (...args) => spawnSync(bin("ctl", "holdfastctl"), args, { encoding: 
 
 const data = (cluster, id) => join(cluster.dir, `node${id}`, "data");
 const nodeLog = (cluster, id) => readFileSync(join(cluster.dir, `node${id}`, "log"), "utf8");
-const asides = (cluster, id) => readdirSync(data(cluster, id)).filter((name) => name.startsWith("aside-"));
+const asides = (cluster, id) => readdirSync(data(cluster, id)).filter((name) => name.startsWith("quarantine-"));
 const listed = (dir) => readdirSync(dir).map((name) => join(dir, name)).filter((path) => statSync(path).isFile());
 
 function flip(file, at, mask = 0x10) {
@@ -40,7 +40,7 @@ const ask = (cluster, id, ...words) => {
 async function agreed(cluster, ids = cluster.info.nodes.map((n) => n.id)) {
   return until(() => {
     const states = ids.map((id) => ask(cluster, id, "cluster", "status"));
-    if (!states.every((s) => s && s.gate === "open" && !s.rejoining && s.leader !== 0)) return false;
+    if (!states.every((s) => s && s.recovering === false && !s.rejoining && s.leader !== 0)) return false;
     const digests = ids.map((id) => ask(cluster, id, "cluster", "digest"));
     if (!digests.every((d) => d && d.applied_index === digests[0].applied_index)) return false;
     assert.deepEqual(digests.map((d) => d.digest), ids.map(() => digests[0].digest));
@@ -126,8 +126,8 @@ describe("three nodes", () => {
       assert.equal(made.length, 1);
       const where = join(data(cluster, id), made[0]);
       assert.ok(readFileSync(file.replace(data(cluster, id), where)).equals(damaged), "the damaged file is kept as it was");
-      assert.match(readFileSync(join(where, "why"), "utf8"), /reason: .* at \d+: /);
-      const lines = nodeLog(cluster, id).split("\n").filter((line) => line.includes(`aside=${made[0]}`));
+      assert.match(readFileSync(join(where, "reason"), "utf8"), /reason: .* at \d+: /);
+      const lines = nodeLog(cluster, id).split("\n").filter((line) => line.includes(`quarantine_dir=${made[0]}`));
       assert.equal(lines.length, 1);
       assert.match(lines[0], /level=error .*event=disk\.damaged file=\S+ offset=\d+ what=.* consequence="rejoining/);
       const got = await drain(cluster);
@@ -171,7 +171,7 @@ describe("three nodes", () => {
       await until(async () => {
         await publish();
         const status = ask(cluster, id, "cluster", "status");
-        return status?.gate === "open" && status.leader === leader;
+        return status?.recovering === false && status.leader === leader;
       }, 60000);
       await publish();
       assert.equal(ask(cluster, leader, "cluster", "status").term, term);
@@ -242,9 +242,9 @@ describe("a log that contradicts the cluster's", () => {
     await agreed(cluster);
     assert.ok(existsSync(`/proc/${pid}`), "it went on in the same process");
     assert.equal(asides(cluster, 3).length, 1);
-    const lines = nodeLog(cluster, 3).split("\n").filter((line) => line.includes("event=log.conflict"));
+    const lines = nodeLog(cluster, 3).split("\n").filter((line) => line.includes("event=raft.conflict"));
     assert.equal(lines.length, 1);
-    assert.match(lines[0], new RegExp(`level=error .* aside=${asides(cluster, 3)[0]} consequence="rejoining`));
+    assert.match(lines[0], new RegExp(`level=error .* quarantine_dir=${asides(cluster, 3)[0]} consequence="rejoining`));
     const got = await drain(cluster);
     assert.deepEqual([...got].sort(), [0, 1, 2, 3, 4].map((i) => `new ${i}`));
     assert.ok(listed(join(data(cluster, 3), asides(cluster, 3)[0], "snapshots")).length > 0);
@@ -281,12 +281,12 @@ describe("a node that has applied something else, with nothing damaged", () => {
     await agreed(cluster);
     await until(() => {
       const states = [1, 2, 3].map((n) => ask(cluster, n, "cluster", "status"));
-      return states.every((s) => s.applied_index === states[0].applied_index && s.chain === states[0].chain);
+      return states.every((s) => s.applied_index === states[0].applied_index && s.applied_hash === states[0].applied_hash);
     }, 30000, 100);
-    assert.match(nodeLog(cluster, id), /level=error .*event=chain\.differs peer=\d index=\d+ chain=[0-9a-f]{16} its_chain=[0-9a-f]{16} consequence="/);
-    const lines = nodeLog(cluster, id).split("\n").filter((line) => line.includes("event=log.conflict"));
+    assert.match(nodeLog(cluster, id), /level=error .*event=state\.hash_mismatch peer=\d index=\d+ applied_hash=[0-9a-f]{16} peer_applied_hash=[0-9a-f]{16} consequence="/);
+    const lines = nodeLog(cluster, id).split("\n").filter((line) => line.includes("event=raft.conflict"));
     assert.equal(lines.length, 1);
-    assert.match(lines[0], new RegExp(`level=error .*a majority has applied something else.* aside=${asides(cluster, id)[0]} consequence="rejoining`));
+    assert.match(lines[0], new RegExp(`level=error .*a majority has applied something else.* quarantine_dir=${asides(cluster, id)[0]} consequence="rejoining`));
     for (const other of others) assert.deepEqual(asides(cluster, other), []);
   }
 
@@ -389,7 +389,7 @@ describe("a lone node", () => {
     assert.equal(check.status, 1);
     const found = JSON.parse(check.stdout);
     assert.equal(found.starts, false);
-    const bad = found.files.filter((f) => !f.good && join(dir, f.file) === file);
+    const bad = found.files.filter((f) => !f.ok && join(dir, f.file) === file);
     assert.equal(bad.length, 1);
     assert.match(found.damage, new RegExp(`at ${bad[0].offset}: damaged record`));
     assert.equal(ctl("data", "repair", dir).status, 2);
@@ -398,7 +398,7 @@ describe("a lone node", () => {
     assert.equal(repair.status, 0, repair.stderr);
     const told = JSON.parse(repair.stdout);
     assert.match(repair.stderr, new RegExp(`Entries ${told.lost_first} to ${told.lost_last} are LOST`));
-    assert.ok(readFileSync(file.replace(dir, join(dir, told.aside))).equals(damaged), "what it was is kept");
+    assert.ok(readFileSync(file.replace(dir, join(dir, told.quarantine_dir))).equals(damaged), "what it was is kept");
     const mended = JSON.parse(ctl("data", "check", dir, "--json").stdout);
     assert.equal(mended.starts, true);
     assert.equal(mended.last_index, told.lost_first - 1);

@@ -54,7 +54,7 @@ test("the version names the commit, and changes after it; without git it is what
 test("both programs and the nodes say the same version", async () => {
   const [, version] = run(program("server", "holdfastd"), ["--version"]).stdout.match(/^holdfastd (\S+)\n$/);
   assert.equal(run(program("ctl", "holdfastctl"), ["--version"]).stdout, `holdfastctl ${version}\n`);
-  const page = await (await fetch(`${cluster.info.nodes[0].http}/status`)).json();
+  const page = await (await fetch(`${cluster.info.nodes[0].metrics}/status`)).json();
   const status = cluster.ctl(1, "cluster", "status");
   assert.deepEqual([page.version, status.version, page.started_ms], [version, version, status.started_ms]);
   assert.ok(Math.abs(Date.now() - status.started_ms) < 600000, `started at ${status.started_ms}`);

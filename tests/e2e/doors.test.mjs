@@ -88,7 +88,7 @@ before(async () => {
   [publisher, subscriber, admin] = [await cluster.publisher(), await cluster.subscriber(1), await cluster.admin()];
   await publisher.ask({ body: "held for ever: the subscriber gets another only while its capacity is 2" });
   await subscriber.message();
-  http = await HttpConnection.open(cluster.info.nodes[1].pull);
+  http = await HttpConnection.open(cluster.info.nodes[1].sqs);
   connection = await Connection.open(cluster.info.nodes[2].amqp);
   [sender, receiver] = [await connection.sender("demo"), await connection.receiver("demo")];
 });

@@ -26,7 +26,7 @@ const nodeOf = (id) => cluster.info.nodes.find((n) => n.id === id);
 /** Who serves, as the nodes themselves say: a child of this test is not known to local-cluster. */
 async function serving() {
   for (const node of cluster.info.nodes) {
-    const page = await get(`${node.http}/status`).catch(() => null);
+    const page = await get(`${node.metrics}/status`).catch(() => null);
     if (page && JSON.parse(page.text).serving) return node.id;
   }
   return 0;
@@ -50,7 +50,7 @@ async function adopt(id) {
   child.text = "";
   child.stderr.on("data", (d) => { child.text += d; });
   child.ended = new Promise((done) => child.on("exit", (code, signal) => done({ code, signal })));
-  await until(async () => (await get(`${node.http}/readyz`)).status === 200, 30000);
+  await until(async () => (await get(`${node.metrics}/readyz`)).status === 200, 30000);
   return child;
 }
 
@@ -74,7 +74,7 @@ test("a follower closes its clients one after the other, and exits with 0", asyn
   const from = Date.parse(parseLogfmt(draining).ts);
   const refused = await until(() => Client.open(nodeOf(id).url, cluster.ca).then((c) => c.drop().then(() => false), () => true));
   assert.ok(refused, "nobody new is taken");
-  assert.match((await get(`${nodeOf(id).http}/readyz`)).text, /stopping/);
+  assert.match((await get(`${nodeOf(id).metrics}/readyz`)).text, /stopping/);
   const isThere = (c) => c.closeCode === undefined;
   await until(async () => { // the one that is asked may be the next to go
     const reply = await clients.findLast(isThere).ask({ body: "while draining", durability: 1 });
@@ -128,7 +128,7 @@ test("without a majority a node ends all the same, with 0", async () => {
   const id = [1, 2, 3].find((n) => n !== leader);
   const child = await adopt(id);
   for (const other of [1, 2, 3]) if (other !== id) cluster.run("kill", String(other));
-  await until(async () => (await get(`${nodeOf(id).http}/readyz`)).status === 503);
+  await until(async () => (await get(`${nodeOf(id).metrics}/readyz`)).status === 503);
   const end = await term(child);
   assert.deepEqual([end.code, end.signal], [0, null], child.text);
   assert.ok(end.ms < SOON_MS, `${end.ms} ms`);

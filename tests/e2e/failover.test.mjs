@@ -4,7 +4,7 @@ import { after, before, test } from "node:test";
 import { Cluster, sleep, until } from "./lib.mjs";
 
 let cluster;
-before(async () => { cluster = await Cluster.up({ nodes: 3, set: { "saved-session-timeout-secs": 60, "election-ms": 1000 } }); }, { timeout: 120000 });
+before(async () => { cluster = await Cluster.up({ nodes: 3, set: { "saved-session-timeout-secs": 60, "election-timeout-ms": 1000 } }); }, { timeout: 120000 });
 after(() => cluster?.down());
 
 const LONGEST_MS = 10000; // without a confirm; a reply that never comes takes twice as long

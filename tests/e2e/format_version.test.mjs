@@ -7,7 +7,7 @@ import { after, before, test } from "node:test";
 import { Cluster, crc32c, printed, program, until } from "./lib.mjs";
 
 let cluster;
-before(async () => { cluster = await Cluster.up({ nodes: 3, set: { "election-ms": 1000 } }); }, { timeout: 120000 });
+before(async () => { cluster = await Cluster.up({ nodes: 3, set: { "election-timeout-ms": 1000 } }); }, { timeout: 120000 });
 after(() => cluster?.down());
 
 const configOf = (id) => join(cluster.dir, `node${id}`, "holdfast.conf");
@@ -31,7 +31,7 @@ test("a cluster whose first queue is created before its last node starts has eve
   await Promise.all([cluster.command("start", "1"), cluster.command("start", "2")]);
   cluster.info.logins = cluster.ctl(await cluster.waitLeader(), "queue", "create", "demo").logins;
   await cluster.command("start", "3");
-  await until(() => cluster.ctl(3, "cluster", "status").gate === "open");
+  await until(() => cluster.ctl(3, "cluster", "status").recovering === false);
 
   const leader = await cluster.waitLeader();
   assert.equal(cluster.ctl(leader, "key", "create", "app", "--allow", "*:publish").id, "app");

@@ -57,7 +57,7 @@ test("a node's memory has no password, neither of those it made nor of those it 
   const plain = `\0id\0${wrong.password}`; // and by SASL, at the door of AMQP
   const sized = (text) => String.fromCharCode(text.length) + text;
   const init = `\x02\x01\0\0\0SA\xc0${sized(`\x02\xa3${sized("PLAIN")}\xa0${sized(plain)}`)}`;
-  const socket = net.connect(port("amqp-login-listen"), "127.0.0.1").resume();
+  const socket = net.connect(port("amqp-listen"), "127.0.0.1").resume();
   socket.write(`AMQP\x03\x01\0\0\0\0\0${String.fromCharCode(4 + init.length)}${init}`, "latin1");
   await once(socket, "close");
   assert.equal(countInMemory(pid, passwords), 0);
@@ -65,7 +65,7 @@ test("a node's memory has no password, neither of those it made nor of those it 
 });
 
 test("garbage on every port leaves the node at work", async () => {
-  const places = ["client-listen", "pull-listen", "pull-tls-listen", "amqp-listen", "amqp-login-listen", "amqp-tls-listen", "cluster-listen"].map(port).map((p) => ({ host: "127.0.0.1", port: p }));
+  const places = ["websocket-listen", "sqs-listen", "sqs-tls-listen", "amqp-anonymous-listen", "amqp-listen", "amqp-tls-listen", "cluster-listen"].map(port).map((p) => ({ host: "127.0.0.1", port: p }));
   places.push({ path: cluster.info.nodes[0].socket });
   const loads = [
     Buffer.alloc(0), Buffer.from("GET / HTTP/1.1\r\n\r\n"), Buffer.from("\r\n\r\n\0\r\nQUIT\n"), Buffer.from('{"argv":[]}\n'), Buffer.from('{"argv":["cluster",7]}\n'),
@@ -87,10 +87,10 @@ test("silent strangers beyond all descriptors keep nobody out, and nothing from 
   const start = [join(root, "deploy", "local-cluster"), "start", "1", "--dir", cluster.dir];
   execFileSync("sh", ["-c", 'ulimit -n 512 && exec "$@"', "sh", ...start], { timeout: 60000 });
   await cluster.waitLeader();
-  assert.match(readFileSync(join(cluster.dir, "node1", "log"), "utf8"), /event=descriptors.few limit=512 clients=256 /);
+  assert.match(readFileSync(join(cluster.dir, "node1", "log"), "utf8"), /event=fd_limit.low limit=512 clients=256 /);
   const publisher = await cluster.publisher();
   let ended = 0;
-  const strangers = Array.from({ length: 600 }, (_, i) => net.connect({ host: "127.0.0.1", port: port(i % 2 ? "client-listen" : "pull-listen") }));
+  const strangers = Array.from({ length: 600 }, (_, i) => net.connect({ host: "127.0.0.1", port: port(i % 2 ? "websocket-listen" : "sqs-listen") }));
   for (const socket of strangers) socket.on("error", () => {}).on("close", () => ended++).resume();
   await until(() => ended > 300); // they gave way to those that came behind them
   (await cluster.subscriber(1)).drop();
@@ -143,10 +143,10 @@ test("a node with little memory refuses messages before it is used up, and lets 
     const start = [join(root, "deploy", "local-cluster"), "start", "1", "--dir", small.dir];
     execFileSync("sh", ["-c", 'ulimit -s 1024 && ulimit -d 294912 && exec "$@"', "sh", ...start], { timeout: 60000 });
     const log = () => readFileSync(join(small.dir, "node1", "log"), "utf8");
-    await until(() => log().includes("event=memory.short "));
+    await until(() => log().includes("event=memory.pressure "));
     const admin = await until(() => small.admin());
-    while ((await admin.ask({ cmd: "purge", place: "waiting", count: 400 })).more);
-    await until(() => log().includes("event=memory.room "));
+    while ((await admin.ask({ cmd: "purge", state: "waiting", count: 400 })).more);
+    await until(() => log().includes("event=memory.recovered "));
     publisher = await small.publisher();
     await until(async () => (await publish()).status === "Success.");
     admin.drop();

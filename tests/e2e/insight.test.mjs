@@ -1,4 +1,4 @@
-// The commands of holdfast-insight(7) on a real cluster. The rules that need minutes are in tests/unit/diagnostics.
+// The commands of holdfast-diagnostics(7) on a real cluster. The rules that need minutes are in tests/unit/diagnostics.
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { request } from "node:https";
@@ -90,7 +90,7 @@ for (const kind of ["queue", "subscription"]) {
 
     await ask(`dlq purge --queue ${name}`);
     const { events } = await ask("admin events", JSON.stringify({ cmd: "audit", count: 1000 }));
-    const changes = events.filter((e) => e.name === name && /purge|redrive|run\.start/.test(e.action));
+    const changes = events.filter((e) => e.name === name && /purge|redrive|task\.start/.test(e.action));
     assert.deepEqual(changes.map((e) => e.details.by_text), [...Array(kind === "queue" ? 3 : 2).fill(true), undefined]);
     assert.doesNotMatch(JSON.stringify(changes), /smtp/);
     await ask(`msg purge --queue ${name}`);
@@ -109,7 +109,7 @@ test("messages are found by state and text, in pages, and none is taken", async 
   assert.deepEqual(await found("--after", (await ask("msg search --queue jobs --count 2")).next), [3, 4]);
   assert.deepEqual([await found("--match", "k2"), await found("--match", ids[3])], [[2], [3]]);
   const [cut] = (await ask("msg search --queue jobs --match", '"end"')).messages;
-  assert.deepEqual([cut.body, cut.body_cut], [long.slice(0, 100), true]);
+  assert.deepEqual([cut.body, cut.body_truncated], [long.slice(0, 100), true]);
   const whole = await ask(`msg inspect ${ids[4]}`);
   assert.deepEqual([whole.body, whole.attributes, whole.deliveries], [long, { trace: "7" }, 0]);
 
@@ -138,9 +138,9 @@ test("a topic shows its hours and its subscriptions; a paused one and a failed r
   await until(async () => (await problem("paused", "cms"))?.text === "Paused, 2 messages behind its topic.");
   await until(async () => (await t.publish(topic, numbered(1))) && (await ask(`topic inspect ${topic}`)).in > 0);
 
-  const { run } = await ask("msg move --queue jobs");
-  await until(() => problem("run-failed", "jobs"));
-  assert.equal((await ask("overview show")).runs[0].run, run);
+  const { task: run } = await ask("msg move --queue jobs");
+  await until(() => problem("task-failed", "jobs"));
+  assert.equal((await ask("overview show")).tasks[0].task, run);
 });
 
 test("a key learns nothing of other queues, and reads messages only by inspect or manage", async () => {
@@ -153,7 +153,7 @@ test("a key learns nothing of other queues, and reads messages only by inspect o
   const stranger = await keyWith("stranger", "app:inspect *:publish,consume");
   await ask("overview show"); // the cache has the operator's now
   const seen = await stranger("overview/show");
-  assert.deepEqual([seen.total.queues, seen.total.dead, seen.runs, seen.nodes], [1, 0, [], undefined]);
+  assert.deepEqual([seen.total.queues, seen.total.dead, seen.tasks, seen.nodes], [1, 0, [], undefined]);
   assert.doesNotMatch(JSON.stringify(seen), /private|jobs|cms|stranger/);
   assert.deepEqual((await stranger("problem/list")).problems.filter((p) => p.queue !== "app"), []);
   const [shared] = (await stranger("msg/search", { queue: "app" })).messages;

@@ -82,7 +82,7 @@ export class Cluster {
   /** dataKiB: how much the nodes may allocate (RLIMIT_DATA). */
   static async up({ nodes = 3, set = {}, dataKiB = "unlimited" } = {}) {
     const c = new Cluster();
-    const settings = Object.entries({ "election-ms": CALM_ELECTION_MS, ...set }).flatMap(([name, value]) => ["--set", `${name}=${value}`]);
+    const settings = Object.entries({ "election-timeout-ms": CALM_ELECTION_MS, ...set }).flatMap(([name, value]) => ["--set", `${name}=${value}`]);
     for (let tries = 3; ; tries--) {
       c.dir = mkdtempSync(join(tmpdir(), "holdfast-e2e-"));
       const args = ["up", "--nodes", String(nodes), "--dir", c.dir, "--base-port", String(await freeBase()), "--json", ...settings];

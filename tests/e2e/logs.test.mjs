@@ -49,13 +49,13 @@ async function scenario(cluster) {
   await broken.closed;
   for (const p of [{ body: body(), durability: 7 }, { body: { a: body() } }]) await publishers[0].ask(p).catch(() => {});
   // Strangers on every port.
-  for (const url of cluster.info.nodes.flatMap((n) => [n.url, n.http, `http://127.0.0.1:${Number(new URL(n.url).port) + 10}`]))
+  for (const url of cluster.info.nodes.flatMap((n) => [n.url, n.metrics, `http://127.0.0.1:${Number(new URL(n.url).port) + 10}`]))
     await new Promise((done) => {
       const s = net.connect(Number(new URL(url).port), "127.0.0.1", () => s.end("\x00\xff event=forged\nts=2026 level=error\r\n\r\n"));
       s.on("close", done).on("error", () => {});
       s.resume();
     });
-  await get(`${cluster.info.nodes[0].http}/nothing%20here?event=forged`);
+  await get(`${cluster.info.nodes[0].metrics}/nothing%20here?event=forged`);
   for (const c of [...publishers, again, admin]) await c.drop();
   return secrets;
 }
@@ -109,7 +109,7 @@ test("a server that does not start says so in lines of the same form", () => {
     ["unknown", `${config}\nnonsense = "5\n`, "config.refused"],
     ["nodata", config.replace(/^data-dir.*$/m, "data-dir = /nonexistent/data"), "disk.refused"],
     ["nolog", `${config}log-file = /nonexistent/log\n`, "log.unwritable"],
-    ["noport", config.replace(/^http-listen.*$/m, "http-listen = 192.0.2.1:9463"), "ops.failed"],
+    ["noport", config.replace(/^metrics-listen.*$/m, "metrics-listen = 192.0.2.1:9463"), "metrics.failed"],
   ]) {
     const lines = run(name, text).map(parseLogfmt);
     assert.ok(lines.some((l) => l.event === event), `${name}: ${JSON.stringify(lines)}`);

@@ -105,14 +105,14 @@ test("a node that joined and was not added yet says what it is", async () => {
   const dir = join(cluster.dir, "node9");
   mkdirSync(dir);
   const text = readFileSync(join(nodeOf(1).dir, "holdfast.conf"), "utf8").replace(/^(pull|amqp|admin)-.*\n/gm, "");
-  const free = [18, 8, 28].map((i) => Number(text.match(/^client-listen = .*:([0-9]+)$/m)[1]) + i); // those of a ninth node
+  const free = [18, 8, 28].map((i) => Number(text.match(/^websocket-listen = .*:([0-9]+)$/m)[1]) + i); // those of a ninth node
   const invitation = join(cluster.dir, "nine.json");
   assert.equal(at(1, "cluster", "invite", "9", `127.0.0.1:${free[0]}`, "--ca-cert", join(cluster.dir, "cluster-ca.pem"),
     "--ca-key", join(cluster.dir, "cluster-ca.key"), "--out", invitation).code, 0);
   const peers = JSON.parse(readFileSync(invitation, "utf8")).initial_cluster;
   const set = (key, value) => (t) => t.replace(new RegExp(`^${key} *=.*$`, "m"), `${key} = ${value}`);
-  const conf = [set("node-id", 9), set("initial-cluster", peers), set("cluster-listen", `127.0.0.1:${free[0]}`), set("client-listen", `127.0.0.1:${free[1]}`),
-    set("http-listen", free[2]), set("cluster-cert", join(dir, "c.pem")), set("cluster-key", join(dir, "c.key"))]
+  const conf = [set("node-id", 9), set("initial-cluster", peers), set("cluster-listen", `127.0.0.1:${free[0]}`), set("websocket-listen", `127.0.0.1:${free[1]}`),
+    set("metrics-listen", free[2]), set("cluster-cert", join(dir, "c.pem")), set("cluster-key", join(dir, "c.key"))]
     .reduce((t, change) => change(t), text.replaceAll("/node1/", "/node9/"));
   writeFileSync(join(dir, "holdfast.conf"), conf);
   assert.equal(run("cluster", "join", "--config", join(dir, "holdfast.conf"), "--invite", invitation).code, 0);
@@ -143,7 +143,7 @@ function runNode(dir) {
 const ELECTION_MS = 1000;
 
 test("a voter with a wiped disk has no vote before it has everything, also when its directory was made anew", async () => {
-  const c = await Cluster.up({ nodes: 3, set: { "election-ms": ELECTION_MS } });
+  const c = await Cluster.up({ nodes: 3, set: { "election-timeout-ms": ELECTION_MS } });
   const children = [];
   try {
     await c.waitLeader();
@@ -159,7 +159,7 @@ test("a voter with a wiped disk has no vote before it has everything, also when 
     assert.equal(run("data", "init", "--config", join(dir(2), "holdfast.conf")).code, 0);
     for (const id of [1, 2]) children.push(runNode(dir(id)));
     // Node 1 lacks the five messages; with the vote of 2 it would lead without them.
-    await until(() => children[1].text.includes("event=log.distrusted"));
+    await until(() => children[1].text.includes("event=node.empty_data_dir"));
     await until(() => [1, 2].every((id) => ask(id, "cluster", "status").role)); // they can be asked
     const until_ = performance.now() + 4 * ELECTION_MS;
     while (performance.now() < until_) {
@@ -170,7 +170,7 @@ test("a voter with a wiped disk has no vote before it has everything, also when 
     children.push(runNode(dir(3)));
     const leads = await until(() => [1, 2, 3].find((id) => ask(id, "cluster", "status").serving), 30000);
     assert.equal(leads, 3);
-    await until(() => ask(2, "cluster", "status").gate === "open");
+    await until(() => ask(2, "cluster", "status").recovering === false);
     const subscriber = await until(() => c.client("subscriber", { node: 2, capacity: 10 }));
     const got = new Set();
     while (got.size < 5) got.add((await subscriber.message()).body);

@@ -35,7 +35,7 @@ test("it has every command of the node, with every option", async () => {
 test("queues, messages and sessions", async () => {
   const queue = "demo";
   await api.ok("queue/create", { name: "other", tier: "dev", settings: { "max-messages": 100 } });
-  await api.ok("queue/set", { name: "other", settings: { "max-messages": 50, "dead-letters-to": queue } });
+  await api.ok("queue/set", { name: "other", settings: { "max-messages": 50, "dead-letter-queue": queue } });
   const id = await api.addDeadLetter(queue);
   await api.ok("msg/history", { queue, id });
   await api.ok("msg/inspect", { id });
@@ -51,10 +51,10 @@ test("queues, messages and sessions", async () => {
   await api.ok("session/end", { queue, id: (await api.ok("session/list", { queue })).sessions[0].session });
   await subscriber.closed;
   for (let i = 0; i < 40; i++) await api.administer(queue, { cmd: "addmsg", body: "slowly", durability: 1 });
-  const { run } = await api.ok("msg/move", { queue, to: "other", rate: 1 });
-  await api.ok("run/cancel", { id: run });
-  await api.ok("run/show", { id: run });
-  for (const name of ["run/list", "queue/list", "login/list", "overview/show"]) await api.ok(name);
+  const { task: run } = await api.ok("msg/move", { queue, to: "other", rate: 1 });
+  await api.ok("task/cancel", { id: run });
+  await api.ok("task/show", { id: run });
+  for (const name of ["task/list", "queue/list", "login/list", "overview/show"]) await api.ok(name);
   await api.ok("msg/purge", { queue, all: true });
   await api.ok("login/rotate", { queue: "other", role: "admin", keep: 10 });
   await api.ok("queue/show", { name: "other" });
@@ -68,7 +68,7 @@ test("topics, replays and archives", async () => {
   await api.ok("subscription/create", { name: "cms", topic: "news", kinds: "a" });
   await api.ok("subscription/set", { name: "cms", prefix: "b" });
   const from = new Date((await api.ok("topic/show", { name: "news" })).archive_since_ms).toISOString();
-  const { run } = await api.ok("replay/start", { subscription: "cms", from, key: "k", rate: 1 });
+  const { task: run } = await api.ok("replay/start", { subscription: "cms", from, key: "k", rate: 1 });
   await api.ok("replay/show", { id: run });
   await api.ok("replay/cancel", { id: run });
   await api.ok("topic/inspect", { name: "news" });
@@ -86,7 +86,7 @@ test("keys, events and the cluster", async () => {
   for (const name of ["key/list", "key/self"]) await api.ok(name);
   await api.ok("key/delete", { name: "anna" });
   await api.ok("admin/events", { request: { cmd: "audit" } });
-  for (const path of ["", "/audit", "/notices"]) (await api.watch(path)).close();
+  for (const path of ["", "/audit", "/notifications"]) (await api.watch(path)).close();
   for (const id of [1, 2, 3]) await api.at(id).ok("cluster/status");
   await api.ok("node/health");
   for (const verb of ["leader", "digest", "members"]) await api.ok(`cluster/${verb}`);

@@ -39,9 +39,9 @@ const done = async (...argv) => {
 };
 /** A redrive of all that fit, which is a run: how many it has moved in the end. */
 const redriveAll = async (filter) => {
-  const { run } = await done("dlq", "redrive", "--all", "--filter", filter);
-  await until(async () => (await done("run", "show", run)).state === "finished");
-  return (await done("run", "show", run)).redriven;
+  const { task: run } = await done("dlq", "redrive", "--all", "--filter", filter);
+  await until(async () => (await done("task", "show", run)).state === "finished");
+  return (await done("task", "show", run)).redriven;
 };
 const publish = async (body, more = {}) => (await publisher.ask({ body, durability: 1, ...more })).id;
 const bury = async (count, more = {}) => {
@@ -139,14 +139,14 @@ test("a message's history is told after a change of leader too", async () => {
   const names = (events) => events.map((e) => `${e.event} ${e.reason ?? ""}`.trim());
   const before = await done("msg", "history", id);
   assert.deepEqual(names(before.events), wanted);
-  assert.equal(before.place, "held");
+  assert.equal(before.state, "held");
   assert.equal(before.deliveries, 1); // a redrive begins anew
   const times = before.events.map((e) => e.at_ms);
   assert.deepEqual(times, [...times].sort((a, b) => a - b));
   assert.equal(before.events[2].session, before.events[3].session);
   const reply = await admin.ask({ cmd: "history", id });
   assert.equal(reply.status, "Success.");
-  assert.equal(reply.place, "held");
+  assert.equal(reply.state, "held");
   assert.deepEqual(reply.csv.split("\n").filter(Boolean).map((row) => row.split(",").slice(1, 3).join(" ").trim()), wanted);
   const old = await cluster.waitLeader();
   cluster.run("kill", String(old));
@@ -176,8 +176,8 @@ test("an administrator redrives and purges, a record a request", async () => {
   assert.equal((await admin.ask({ cmd: "purge", count: 1 })).code, 417);
   assert.equal((await admin.ask({ cmd: "redrive", count: 1, reason: "late" })).code, 418);
   assert.equal((await admin.ask({ cmd: "history", id: "x" })).code, 301);
-  assert.equal((await admin.ask({ cmd: "purge", place: "waiting", count: 10, dryrun: true })).count, 5);
-  assert.equal((await admin.ask({ cmd: "purge", place: "waiting", count: 10 })).count, 5);
+  assert.equal((await admin.ask({ cmd: "purge", state: "waiting", count: 10, dryrun: true })).count, 5);
+  assert.equal((await admin.ask({ cmd: "purge", state: "waiting", count: 10 })).count, 5);
   assert.deepEqual(await waiting(), []);
 });
 
@@ -202,7 +202,7 @@ test("sessions are listed and ended, and their messages go to others", async () 
   await done("session", "end", String(saved.session));
   assert.deepEqual((await done("session", "list")).sessions, []);
   const history = await done("msg", "history", id);
-  assert.equal(history.place, "waiting");
+  assert.equal(history.state, "waiting");
   assert.equal(history.events.filter((e) => e.reason === "session-ended-by-operator").length, 2);
 });
 
@@ -251,7 +251,7 @@ test("every setting of a queue is changed by the operator, and told with its ran
   const words = { "log-level": "debug", "on-exhausted": "discard", "on-reject": "discard", "content-dedup": "yes", "key-mode": "fair" };
   const shown = await admin.ask({ cmd: "getcfg" }); // the manual's
   for (const [name, value] of Object.entries(settings)) {
-    if (name === "dead-letters-to") continue;
+    if (name === "dead-letter-queue") continue;
     const wanted = words[name] ?? (value - 1 || 2);
     const r = await ask("queue", "set", "demo", `${name}=${wanted}`);
     if (r.exit === 2) assert.match(r.text, new RegExp(`${name}: .* from ${value} to`)); // it was the least
@@ -264,14 +264,14 @@ test("every setting of a queue is changed by the operator, and told with its ran
 test("queues have free names, and send their dead letters to one another by name", async () => {
   const name = `Orders_2026.${"x".repeat(108)}`;
   assert.equal(name.length, 120);
-  const made = await done("queue", "create", name, "key-mode=ordered", "max-deliveries=5", "dead-letters-to=demo");
+  const made = await done("queue", "create", name, "key-mode=ordered", "max-deliveries=5", "dead-letter-queue=demo");
   assert.equal(made.host, undefined, "no host name has it");
   assert.ok(made.logins.subscriber.username.length <= 128);
   const { settings } = await done("queue", "show", name);
-  assert.deepEqual([settings["key-mode"], settings["max-deliveries"], settings["dead-letters-to"]], ["ordered", 5, "demo"]);
-  assert.match((await ask("queue", "set", name, `dead-letters-to=${name}`)).text, /is the queue itself/);
-  assert.equal((await ask("queue", "set", name, "dead-letters-to=nowhere")).exit, 4);
-  assert.equal((await done("queue", "set", name, "dead-letters-to=")).before["dead-letters-to"], "demo");
+  assert.deepEqual([settings["key-mode"], settings["max-deliveries"], settings["dead-letter-queue"]], ["ordered", 5, "demo"]);
+  assert.match((await ask("queue", "set", name, `dead-letter-queue=${name}`)).text, /is the queue itself/);
+  assert.equal((await ask("queue", "set", name, "dead-letter-queue=nowhere")).exit, 4);
+  assert.equal((await done("queue", "set", name, "dead-letter-queue=")).before["dead-letter-queue"], "demo");
   assert.equal((await ask("queue", "create", `${name}x`)).exit, 2);
   assert.equal((await ask("queue", "create", "a b")).exit, 2);
   await done("queue", "delete", name);

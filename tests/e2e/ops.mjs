@@ -77,7 +77,7 @@ export function parseMetrics(text) {
 
 /** The metrics of a node, now. A core that is busy for a second is told with 503: that is asked again. */
 export async function scrape(node) {
-  const page = await until(async () => { const now = await get(`${node.http}/metrics`); return now.status !== 503 && now; });
+  const page = await until(async () => { const now = await get(`${node.metrics}/metrics`); return now.status !== 503 && now; });
   assert.equal(page.status, 200, page.text);
   assert.equal(page.headers["content-type"], "text/plain; version=0.0.4; charset=utf-8");
   return parseMetrics(page.text);

@@ -38,10 +38,10 @@ test("every node answers, with its role", async () => {
     assert.ok(Math.abs(value(m, "process_start_time_seconds") - now) < 300);
     for (const use of ["client", "cluster"]) assert.ok(value(m, "holdfast_certificate_not_after_seconds", { use }) > now + 86400);
     for (const page of ["livez", "readyz", "startupz"]) {
-      const r = await get(`${node.http}/${page}`);
+      const r = await get(`${node.metrics}/${page}`);
       assert.deepEqual([r.status, r.text], [200, "ok\n"], page);
     }
-    const status = JSON.parse((await get(`${node.http}/status`)).text);
+    const status = JSON.parse((await get(`${node.metrics}/status`)).text);
     assert.equal(status.node, node.id);
     assert.equal(status.role, role);
     assert.equal(status.leader, leader.id);
@@ -96,7 +96,7 @@ test("messages, clients and refusals are counted where they are", async () => {
   const second = await cluster.subscriber(10);
   for (let i = 0; i < 3; i++) await second.message();
   m = await scrape(leader);
-  assert.equal(count(m, "holdfast_queue_returned_total"), 3);
+  assert.equal(count(m, "holdfast_queue_requeued_total"), 3);
   assert.equal(count(m, "holdfast_queue_redelivered_total"), 3);
   assert.equal(count(m, "holdfast_queue_delivered_total", { type: "distribute" }), 8);
   await scrapeUntil(leader, (now) => value(now, "holdfast_connections_closed_total", { code: "1000" }) >= 1); // the logout
@@ -139,7 +139,7 @@ test("alert rules and the dashboard use what is there, and as what it is", async
 
 test("promtool, where it is installed, agrees", async (t) => {
   if (spawnSync("promtool", ["--version"]).error) return t.skip("promtool is not installed");
-  const page = await get(`${leader.http}/metrics`);
+  const page = await get(`${leader.metrics}/metrics`);
   const metrics = spawnSync("promtool", ["check", "metrics"], { input: page.text, encoding: "utf8" });
   assert.equal(metrics.status, 0, metrics.stdout + metrics.stderr);
   const rules = spawnSync("promtool", ["check", "rules", join(root, "deploy/prometheus/holdfast.rules.yml")], { encoding: "utf8" });
@@ -149,7 +149,7 @@ test("promtool, where it is installed, agrees", async (t) => {
 });
 
 test("other methods and paths are refused; nothing outside is reached", async () => {
-  const url = follower.http;
+  const url = follower.metrics;
   for (const method of ["POST", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE"]) {
     const r = await get(`${url}/metrics`, { method });
     assert.equal(r.status, 405, method);
@@ -184,7 +184,7 @@ test("a GiB to the ops port is refused and costs nothing", async () => {
       let left = 1 << 30;
       const part = Buffer.alloc(1 << 20, 0x78);
       // It goes on when the node has said its last word, as one would that means harm.
-      const s = net.connect({ port: Number(new URL(follower.http).port), host: "127.0.0.1", allowHalfOpen: true });
+      const s = net.connect({ port: Number(new URL(follower.metrics).port), host: "127.0.0.1", allowHalfOpen: true });
       const push = () => {
         while (left > 0 && !s.destroyed) {
           left -= part.length;
@@ -200,13 +200,13 @@ test("a GiB to the ops port is refused and costs nothing", async () => {
   }
   const grown = residentKb(follower.pid) - before;
   assert.ok(grown < 8192, `it grew by ${grown} KiB, from ${before}`);
-  assert.equal((await get(`${follower.http}/livez`)).status, 200);
+  assert.equal((await get(`${follower.metrics}/livez`)).status, 200);
 });
 
 const IDLE_SECS = 5; // an ops connection that says nothing more is cut off
 
 test("500 connections that stay open stop neither scrapes nor messages", async () => {
-  const port = Number(new URL(leader.http).port);
+  const port = Number(new URL(leader.metrics).port);
   const open = Array.from({ length: 500 }, () => {
     const s = net.connect(port, "127.0.0.1", () => s.write("GET /metr"));
     s.on("error", () => {});
@@ -218,7 +218,7 @@ test("500 connections that stay open stop neither scrapes nor messages", async (
     let slowest = 0;
     for (let i = 0; i < 10; i++) {
       const from = performance.now();
-      parseMetrics((await get(`${leader.http}/metrics`)).text);
+      parseMetrics((await get(`${leader.metrics}/metrics`)).text);
       assert.equal((await publish(publisher, "x", 0)).status, "Success.");
       slowest = Math.max(slowest, performance.now() - from);
     }
@@ -231,7 +231,7 @@ test("500 connections that stay open stop neither scrapes nor messages", async (
 });
 
 test("scrapes in parallel all get whole pages", async () => {
-  const pages = await Promise.all(Array.from({ length: 40 }, () => get(`${leader.http}/metrics`)));
+  const pages = await Promise.all(Array.from({ length: 40 }, () => get(`${leader.metrics}/metrics`)));
   for (const page of pages) assert.ok(parseMetrics(page.text).size > 40);
 });
 
@@ -241,9 +241,9 @@ test("the nodes know that they have applied the same", async () => {
     assert.ok(applied > 0);
     const m = await until(async () => {
       const now = await scrape(node);
-      return value(now, "holdfast_raft_agreed_index") >= applied && now;
+      return value(now, "holdfast_raft_verified_index") >= applied && now;
     });
-    assert.equal(value(m, "holdfast_raft_differences_total"), 0);
+    assert.equal(value(m, "holdfast_raft_hash_mismatches_total"), 0);
   }
 });
 
@@ -251,22 +251,22 @@ test("without a majority a node lives and is not ready, and says why", async () 
   const others = cluster.info.nodes.filter((n) => n !== follower);
   for (const node of others) cluster.run("kill", String(node.id));
   const r = await until(async () => {
-    const page = await get(`${follower.http}/readyz`);
+    const page = await get(`${follower.metrics}/readyz`);
     return page.status === 503 && page;
   });
   assert.match(r.text, /^[^\n]+\n$/);
   const m = await scrapeUntil(follower, (now) => others.every((node) => value(now, "holdfast_raft_peer_up", { peer: String(node.id) }) === 0));
-  assert.equal((await get(`${follower.http}/livez`)).status, 200);
-  assert.equal((await get(`${follower.http}/startupz`)).status, 200);
+  assert.equal((await get(`${follower.metrics}/livez`)).status, 200);
+  assert.equal((await get(`${follower.metrics}/startupz`)).status, 200);
   assert.equal(value(m, "holdfast_ready"), 0);
   await until(async () => { // two pages, and the reason may be another one from one to the next
-    const { text } = await get(`${follower.http}/readyz`);
-    const status = JSON.parse((await get(`${follower.http}/status`)).text);
+    const { text } = await get(`${follower.metrics}/readyz`);
+    const status = JSON.parse((await get(`${follower.metrics}/status`)).text);
     assert.equal(status.ready, false);
     assert.equal(`${status.not_ready}\n`, text);
     return true;
   });
   for (const node of others) cluster.run("start", String(node.id));
-  await until(async () => (await get(`${follower.http}/readyz`)).status === 200, 30000);
+  await until(async () => (await get(`${follower.metrics}/readyz`)).status === 200, 30000);
   await scrapeUntil(follower, (now) => value(now, "holdfast_raft_leader_changes_total") >= 1);
 });

@@ -13,14 +13,14 @@ after(() => cluster?.down());
 const ask = (node, door, request) => HttpConnection.once(cluster.info.nodes[node][door], request, { ca: cluster.ca });
 
 /** An action of SQS at a node (from 0). */
-async function sqs(node, action, parameters, { id = cluster.info.access_key.id, secret = cluster.info.access_key.secret, door = "pull" } = {}) {
+async function sqs(node, action, parameters, { id = cluster.info.access_key.id, secret = cluster.info.access_key.secret, door = "sqs" } = {}) {
   const QueueUrl = `${cluster.info.nodes[node][door]}/000000000000/${cluster.info.queue}`;
   const { status, text } = await ask(node, door, sqsRequest({ id, secret }, action, { QueueUrl, ...parameters }));
   return { status, ...JSON.parse(text || "{}") };
 }
 
 /** An operation of SMQ at a node: the response's XML. */
-const smq = (node, method, path, body = "", door = "pull") => ask(node, door, smqRequest(cluster.info.access_key, method, path, body));
+const smq = (node, method, path, body = "", door = "sqs") => ask(node, door, smqRequest(cluster.info.access_key, method, path, body));
 
 const messages = () => `/queues/${cluster.info.queue}/messages`;
 const handleOf = (text) => /<ReceiptHandle>(.*)<\/ReceiptHandle>/.exec(text)?.[1];
@@ -29,19 +29,19 @@ const others = (leader) => [1, 2, 3].filter((id) => id !== leader).map((id) => i
 test("what comes in at one door of any node goes out at the other, with TLS and without", async () => {
   const [one, two] = others(await cluster.waitLeader());
   assert.equal((await sqs(one, "SendMessage", { MessageBody: "by SQS" })).status, 200);
-  const received = await smq(two, "GET", messages(), "", "pulls");
+  const received = await smq(two, "GET", messages(), "", "sqs_tls");
   assert.match(received.text, /<MessageBody>by SQS<\/MessageBody>/);
   assert.equal((await smq(one, "DELETE", `${messages()}?ReceiptHandle=${handleOf(received.text)}`)).status, 204);
 
   assert.equal((await smq(two, "POST", messages(), "<Message><MessageBody>by SMQ</MessageBody></Message>")).status, 201);
-  const { Messages } = await sqs(one, "ReceiveMessage", {}, { door: "pulls" });
+  const { Messages } = await sqs(one, "ReceiveMessage", {}, { door: "sqs_tls" });
   assert.deepEqual(Messages.map((m) => m.Body), ["by SMQ"]);
   assert.equal((await sqs(two, "DeleteMessage", { ReceiptHandle: Messages[0].ReceiptHandle })).status, 200);
 });
 
 test("the longest message is taken though each of its characters is escaped", async () => {
   const body = `{"QueueUrl":"${cluster.info.queue}","MessageBody":"${"\\u003c".repeat(1 << 20)}"}`;
-  assert.equal((await ask(0, "pull", sqsRequest(cluster.info.access_key, "SendMessage", body))).status, 200);
+  assert.equal((await ask(0, "sqs", sqsRequest(cluster.info.access_key, "SendMessage", body))).status, 200);
   const { Messages } = await sqs(1, "ReceiveMessage", {});
   assert.ok(Messages[0].Body === "<".repeat(1 << 20));
   await sqs(2, "DeleteMessage", { ReceiptHandle: Messages[0].ReceiptHandle });
@@ -69,7 +69,7 @@ test("leases and waiting polls are counted wherever an operator looks", async ()
   const polled = until(async () => (await receive({ WaitTimeSeconds: 20 })).Messages);
   await until(async () => String(await metrics("leased_messages", "polls")) === "1,1");
   assert.equal(value(await scrape(node), "holdfast_queue_messages", { queue, state: "held" }), 1);
-  const status = JSON.parse((await get(`${node.http}/status`)).text).queues.find((q) => q.queue === queue);
+  const status = JSON.parse((await get(`${node.metrics}/status`)).text).queues.find((q) => q.queue === queue);
   assert.deepEqual([status.held, status.leased, status.polls], [1, 1, 1]);
   assert.match(printed("queue", "show", queue, "--socket", node.socket), /held 1,.*\nheld under a lease 1, waiting polls 1\n/);
   assert.match(printed("top", "--count", "2", "--socket", node.socket), new RegExp(`^${queue} +1 +1 +0 +0 +0 +1$`, "m"));

@@ -25,7 +25,7 @@ before(async () => {
   const leader = await cluster.waitLeader();
   key = cluster.info.access_key;
   reader = cluster.ctl(leader, "key", "create", "reader", "--allow", "demo:inspect");
-  urls = [cluster.info.nodes[leader - 1].pull, cluster.info.nodes[leader % 3].pulls];
+  urls = [cluster.info.nodes[leader - 1].sqs, cluster.info.nodes[leader % 3].sqs_tls];
   await ask(sqsRequest(key, "CreateQueue", { QueueName: "other", Attributes: { VisibilityTimeout: "3600" } }));
   for (const QueueUrl of ["other", "other", "demo"]) await ask(sqs({ QueueUrl, MessageBody: "good" }));
   foreign.sqs = JSON.parse((await ask(sqsRequest(key, "ReceiveMessage", { QueueUrl: "other" }))).text).Messages[0].ReceiptHandle;

@@ -54,6 +54,6 @@ test("three clients on three nodes pass messages to one another", async () => {
 test("all nodes have applied the same log", async () => {
   await until(() => {
     const all = cluster.info.nodes.map((n) => cluster.ctl(n.id, "cluster", "status"));
-    return all.every((s) => s.applied_index === all[0].applied_index && s.chain === all[0].chain);
+    return all.every((s) => s.applied_index === all[0].applied_index && s.applied_hash === all[0].applied_hash);
   });
 });

@@ -12,7 +12,7 @@ const LINES = 60;
 let cluster, there;
 
 before(async () => {
-  cluster = await Cluster.up({ set: { "election-ms": 1000 } });
+  cluster = await Cluster.up({ set: { "election-timeout-ms": 1000 } });
   there = ["--url", cluster.info.nodes.map((n) => n.url).join(","), "--ca", cluster.info.ca, "--login-file", `${cluster.dir}/logins.json`];
 }, { timeout: 120000 });
 after(() => cluster?.down());

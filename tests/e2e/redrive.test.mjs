@@ -31,7 +31,7 @@ test("D1 each subscription has its own dead letters, which the dlq commands find
   assert.deepEqual(await listed("dlq", "d1", "--filter", "reason=moved"), [ids[4]]);
   assert.match((await t.ctl("dlq list --queue d1")).out, /nack +\d\d-\d\d \d\d:\d\d.*\n.*no such author/);
   assert.match((await t.ctl(`dlq get ${ids[0]} --queue d1`)).out, /dead_reason +nack\ndead_at +.* UTC\n\n0/);
-  assert.equal((await t.json(`msg history ${ids[0]} --queue d1`)).place, "dead");
+  assert.equal((await t.json(`msg history ${ids[0]} --queue d1`)).state, "dead");
   assert.match((await t.ctl("top --count 1")).out, /^d1-topic +- +- +- .*\nd1 +0 +0 +5 /m);
 
   await t.json(`dlq delete ${ids[0]} --queue d1 --yes`);
@@ -94,11 +94,11 @@ test("L1 L3 S1 one run of each kind at a time; it is cancelled by a command or b
   const starts = ["dlq redrive --queue l1 --all --rate 1 --no-wait", `replay start --subscription l1 --from ${EARLY} --rate 1 --no-wait`];
   const [redrive, replay] = [await t.json(starts[0]), await t.json(starts[1])];
   for (const start of [...starts, "dlq redrive --queue l1 --count 1"]) await t.refused(7, /is running already/, start);
-  assert.deepEqual((await t.json("replay list --subscription l1")).runs.map((r) => [r.run, r.state]), [[replay.run, "running"]]);
-  await t.refused(4, /no such replay/, `replay cancel ${redrive.run}`);
-  const cancelled = await t.json(`replay cancel ${replay.run}`);
+  assert.deepEqual((await t.json("replay list --subscription l1")).tasks.map((r) => [r.task, r.state]), [[replay.task, "running"]]);
+  await t.refused(4, /no such replay/, `replay cancel ${redrive.task}`);
+  const cancelled = await t.json(`replay cancel ${replay.task}`);
   assert.ok(cancelled.ended_ms >= replay.started_ms);
-  await t.refused(1, /cancelled: \d+ of at most 300 messages replayed to l1/, `replay watch ${replay.run}`);
+  await t.refused(1, /cancelled: \d+ of at most 300 messages replayed to l1/, `replay watch ${replay.task}`);
 
   await t.json("subscription pause l1");
   const shown = await t.show("l1");
@@ -118,20 +118,20 @@ test("L3 L4 runs are for who manages the subscription; who has only the topic se
   await withDead("l4", 1);
   const withKey = async (username, rules) => t.client("l4", "admin", { username, password: (await t.json(`key create ${username} --allow ${rules}`)).secret });
   const [vendor, reader, owner] = [await withKey("vendor", "l4:manage"), await withKey("reader", "l4:inspect,consume"), await t.client("l4-topic", "admin")];
-  const runs = [];
+  const tasks = [];
   for (const request of [{ cmd: "dlq redrive", queue: "l4", count: 1 }, { cmd: "replay start", subscription: "l4", from: "1h ago" }]) {
     for (const other of [reader, owner]) assert.equal((await other.ask(request)).code, 660);
-    runs.unshift((await vendor.ask(request)).result.run);
+    tasks.unshift((await vendor.ask(request)).result.task);
   }
-  const seen = await owner.ask({ cmd: "run list", text: true });
-  assert.deepEqual(seen.result.runs.map((r) => r.run), runs);
+  const seen = await owner.ask({ cmd: "task list", text: true });
+  assert.deepEqual(seen.result.tasks.map((r) => r.task), tasks);
   assert.doesNotMatch(JSON.stringify(seen), /vendor/);
   const audit = async (c) => JSON.stringify(await c.ask({ cmd: "audit" }));
   assert.match(await audit(vendor), /vendor/);
   assert.match(await audit(owner), /replay/);
   assert.doesNotMatch(await audit(owner), /vendor/);
-  assert.equal((await owner.ask({ cmd: "replay cancel", id: runs[0] })).code, 660);
-  assert.equal((await (await t.cluster.admin()).ask({ cmd: "replay show", id: runs[0] })).code, 607);
+  assert.equal((await owner.ask({ cmd: "replay cancel", id: tasks[0] })).code, 660);
+  assert.equal((await (await t.cluster.admin()).ask({ cmd: "replay show", id: tasks[0] })).code, 607);
   assert.equal((await owner.ask({ cmd: "subscription pause", name: "l4" })).result.state, "paused");
   assert.equal((await vendor.ask({ cmd: "replay start", from: "1h ago" })).code, 637);
 });
@@ -142,12 +142,12 @@ test("R1 L2 a redrive of all and the counts of the day outlive a failover and a 
   await t.refused(7, /in the future/, replay, "2999-01-01");
   await t.json(replay, "1h ago", "--dry-run");
   const first = await t.json(replay, "1h ago");
-  const { run, state } = await t.json("dlq redrive --queue r1 --all --rate 25 --no-wait");
+  const { task: run, state } = await t.json("dlq redrive --queue r1 --all --rate 25 --no-wait");
   assert.equal(state, "running");
   await until(() => t.json(`dlq move ${ids[0]} --queue r1`)); // dies meanwhile
   await t.failOver();
   for (const verb of ["kill", "start"]) for (const id of ["1", "2", "3"]) await t.cluster.command(verb, id);
-  assert.equal((await until(() => t.json(`run watch ${run}`))).moved, 100);
+  assert.equal((await until(() => t.json(`task watch ${run}`))).moved, 100);
   assert.deepEqual([await listed("dlq", "r1"), await listed("msg", "r1")], [[ids[0]], ids.slice(1)]);
 
   for (const again of [await t.ctl(replay, "1h ago", "--json"), await t.ctl(`dlq redrive ${ids[0]} --queue r1 --json`)]) {

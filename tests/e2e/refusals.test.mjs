@@ -48,12 +48,12 @@ test("--check-config says that a good config is good", () => {
 
 for (const [what, change, expected] of [
   ["a cluster address without a port", replace("cluster-listen", "nope"), /cluster-listen: bad value 'nope': HOST:PORT is wanted/],
-  ["one port for clients and metrics", (text) => replace("http-listen", text.match(/^client-listen = ([^,\n]*)/m)[1])(text), /http-listen: (\S+): client-listen = \1 has that port already/],
-  ["one port for nodes and metrics, of all addresses", (text) => replace("http-listen", "127.0.0.1:9453")(replace("cluster-listen", ":9453")(text)), /http-listen: 127\.0\.0\.1:9453: cluster-listen = :9453 has that port already/],
-  ["one port for both kinds of clients", (text) => replace("pull-tls-listen", text.match(/^client-listen = ([^,\n]*)/m)[1])(text), /pull-tls-listen: (\S+): client-listen = \1 has that port already/],
-  ["others than this machine's clients without TLS", replace("pull-listen", "0.0.0.0:9503"), /pull-listen: 0\.0\.0\.0:9503: without TLS only/],
-  ["a name where an address must be", replace("client-listen", "localhost:9443"), /client-listen: localhost:9443: an IP address and a port are wanted/],
-  ["an address of another machine", replace("client-listen", "192.0.2.1:9443"), /client-listen: 192\.0\.2\.1:9443: Cannot assign/],
+  ["one port for clients and metrics", (text) => replace("metrics-listen", text.match(/^websocket-listen = ([^,\n]*)/m)[1])(text), /metrics-listen: (\S+): websocket-listen = \1 has that port already/],
+  ["one port for nodes and metrics, of all addresses", (text) => replace("metrics-listen", "127.0.0.1:9453")(replace("cluster-listen", ":9453")(text)), /metrics-listen: 127\.0\.0\.1:9453: cluster-listen = :9453 has that port already/],
+  ["one port for both kinds of clients", (text) => replace("sqs-tls-listen", text.match(/^websocket-listen = ([^,\n]*)/m)[1])(text), /sqs-tls-listen: (\S+): websocket-listen = \1 has that port already/],
+  ["others than this machine's clients without TLS", replace("sqs-listen", "0.0.0.0:9503"), /sqs-listen: 0\.0\.0\.0:9503: without TLS only/],
+  ["a name where an address must be", replace("websocket-listen", "localhost:9443"), /websocket-listen: localhost:9443: an IP address and a port are wanted/],
+  ["an address of another machine", replace("websocket-listen", "192.0.2.1:9443"), /websocket-listen: 192\.0\.2\.1:9443: Cannot assign/],
   ["a default queue that cannot be", replace("default-queue", "My queue"), /default-queue: bad value 'My queue'/],
   ["files in folders that are not there", (text) => `${replace("control-socket", "/nowhere/s")(text)}log-file = /nowhere/log\n`, /log-file: \/nowhere\/log: No such[^]*control-socket: \/nowhere\/s: No such/],
   ["a socket with too long a name", replace("control-socket", `/tmp/${"s".repeat(110)}`), /control-socket: .*: File name too long/],
@@ -68,25 +68,25 @@ for (const [what, change, expected] of [
 test("--check-config looks as the user that the node runs as, not as root", { skip: process.getuid() !== 0 && "needs root" }, () => {
   const named = start("named", (text) => text, "--check-config", "--user", "nobody");
   assert.deepEqual([named.status, named.stdout], [1, ""]);
-  assert.match(named.stderr, /client-key: \S+: Permission denied\n[^]*not good, looked at as user nobody \(--user\)\n$/);
+  assert.match(named.stderr, /tls-key: \S+: Permission denied\n[^]*not good, looked at as user nobody \(--user\)\n$/);
   const data = mkdtempSync(join(tmpdir(), "holdfast-data-"));
   chownSync(data, 65534, 65534);
   const owner = start("owner", replace("data-dir", data), "--check-config");
   rmdirSync(data);
   assert.equal(owner.status, 1);
-  assert.match(owner.stderr, /client-key: \S+: Permission denied\n[^]*as user nobody \(the owner of /);
+  assert.match(owner.stderr, /tls-key: \S+: Permission denied\n[^]*as user nobody \(the owner of /);
   assert.match(start("nobody", (text) => text, "--check-config", "--user", "no-such").stderr, /there is no user 'no-such'/);
 });
 
 test("--check-config opens the files that are named: all that is wrong is said", () => {
   const key = (name) => config().match(new RegExp(`^${name} *= *(.*)$`, "m"))[1];
-  const missing = start("missing", (text) => replace("cluster-ca", "/nowhere/ca.pem")(replace("client-cert", "/nowhere/c.pem")(text)), "--check-config");
+  const missing = start("missing", (text) => replace("cluster-ca", "/nowhere/ca.pem")(replace("tls-cert", "/nowhere/c.pem")(text)), "--check-config");
   assert.deepEqual([missing.status, missing.stdout], [1, ""]);
-  assert.match(missing.stderr, /client-cert: \/nowhere\/c\.pem: No such file/);
+  assert.match(missing.stderr, /tls-cert: \/nowhere\/c\.pem: No such file/);
   assert.match(missing.stderr, /cluster-ca: \/nowhere\/ca\.pem: No such file/);
-  const mixed = start("mixed", replace("client-key", key("cluster-key")), "--check-config");
+  const mixed = start("mixed", replace("tls-key", key("cluster-key")), "--check-config");
   assert.equal(mixed.status, 1);
-  assert.match(mixed.stderr, /client-key: .*: it is not the key of client-cert/);
+  assert.match(mixed.stderr, /tls-key: .*: it is not the key of tls-cert/);
   const other = start("other", replace("node-id", "2"), "--check-config");
   assert.equal(other.status, 1);
   assert.match(other.stderr, /cluster-cert.*not this node's name/);

@@ -62,7 +62,7 @@ test("P9 a dry run says how many and how long, and delivers nothing", async () =
 test("P5 a replay waits at 10,000 messages, and new ones arrive meanwhile", async () => {
   await t.publish(await t.pair("p5"), numbered(10050));
   await t.json("msg purge --queue p5 --yes");
-  const { run } = await replay("p5", "--no-wait");
+  const { task: run } = await replay("p5", "--no-wait");
   await until(async () => (await t.show("p5")).messages >= 10000);
   await t.publish("p5-topic", numbered(1));
   const { messages, replay: { state, moved } } = await t.show("p5");
@@ -128,7 +128,7 @@ test("P7 a replay goes on where it was when the leader dies", async () => {
   await t.publish(await t.pair("p7"), numbered(90));
   await t.json("msg purge --queue p7 --yes");
   await t.json("subscription set p7 max-messages=40"); // so that it stops in the middle
-  const { run } = await replay("p7", "--no-wait");
+  const { task: run } = await replay("p7", "--no-wait");
   await until(async () => (await t.json(`replay show ${run}`)).moved > 0);
   await t.failOver();
   assert.equal((await t.json(`replay show ${run}`)).state, "running");

@@ -23,28 +23,28 @@ before(async () => {
   cluster = await Cluster.up({ nodes: 3 });
   await cluster.waitLeader();
   await json(1, "queue", "create", "dlq");
-  await json(1, "queue", "set", "demo", "dead-letters-to=dlq");
+  await json(1, "queue", "set", "demo", "dead-letter-queue=dlq");
   const [publisher, admin] = [await cluster.publisher(), await cluster.admin()];
   for (let i = 0; i < COUNT; i++) await admin.ask({ cmd: "movetodlq", id: (await publisher.ask({ body: `job ${i}`, durability: 1 })).id });
 }, { timeout: 120000 });
 after(() => cluster?.down());
 
 test("a run is listed, excludes a second one, outlives a restart of all nodes, and is cancelled", async () => {
-  const { run, state, total } = await json(1, "msg", "move", "--queue", "dlq", "--rate", "1", "--no-wait");
+  const { task: run, state, total } = await json(1, "msg", "move", "--queue", "dlq", "--rate", "1", "--no-wait");
   assert.deepEqual([state, total], ["running", COUNT]);
-  assert.match((await ctl(2, "run", "list")).out, new RegExp(`${run} +dlq +move +running`));
+  assert.match((await ctl(2, "task", "list")).out, new RegExp(`${run} +dlq +move +running`));
   assert.match((await ctl(3, "msg", "move", "--queue", "dlq")).err, /a move of queue dlq is running already/);
   for (const verb of ["kill", "start"]) for (const id of ["1", "2", "3"]) cluster.run(verb, id);
-  const moved = async (id = 1) => JSON.parse((await ctl(id, "run", "show", run, "--json")).out).moved;
+  const moved = async (id = 1) => JSON.parse((await ctl(id, "task", "show", run, "--json")).out).moved;
   for (const id of [1, 2, 3]) await until(async () => (await moved(id)) >= 0);
   const atRestart = await moved();
   await until(async () => (await moved()) > atRestart);
-  const watching = ctl(2, "run", "watch", run);
-  const cancelled = await json(3, "run", "cancel", run);
+  const watching = ctl(2, "task", "watch", run);
+  const cancelled = await json(3, "task", "cancel", run);
   assert.deepEqual([await messages("demo"), await messages("dlq")], [cancelled.moved, COUNT - cancelled.moved]);
   assert.equal((await watching).code, 1);
   assert.match((await watching).err, /cancelled: \d+ of 200 messages of queue dlq moved/);
-  assert.match((await ctl(1, "run", "cancel", run)).err, /has ended already: cancelled/);
+  assert.match((await ctl(1, "task", "cancel", run)).err, /has ended already: cancelled/);
 });
 
 test("who waits for a run sees its end though the leader dies", async () => {
@@ -57,7 +57,7 @@ test("who waits for a run sees its end though the leader dies", async () => {
   const end = await waiting;
   assert.deepEqual([end.state, end.moved], ["finished", left]);
   cluster.run("start", String(leader));
-  await until(async () => (await ctl(1, "run", "list")).code === 0);
+  await until(async () => (await ctl(1, "task", "list")).code === 0);
   assert.deepEqual([await messages("demo"), await messages("dlq")], [COUNT, 0]);
 });
 
@@ -66,8 +66,8 @@ test("what cannot be done is said", async () => {
     [1, /failed: 0 of 200 .* no dead letters/, "msg", "move", "--queue", "demo"],
     [4, /no other queue 'none'/, "msg", "move", "--queue", "demo", "--to", "none"],
     [2, /go with --all/, "dlq", "redrive", "--queue", "demo", "--count", "1", "--rate", "5"],
-    [2, /not the id of a run/, "run", "watch", "7"],
-    [4, /no such run/, "run", "cancel", "01a1c09f-62da-7000-a30b-0817c9a42e3f"],
+    [2, /not the id of a run/, "task", "watch", "7"],
+    [4, /no such run/, "task", "cancel", "01a1c09f-62da-7000-a30b-0817c9a42e3f"],
   ]) {
     const r = await ctl(1, ...args);
     assert.match(r.err, text);

@@ -22,7 +22,7 @@ const check = (id) => withJson(ctl("data", "check", path(id, "data"), "--json"))
 const skip = (id, index, ...more) => withJson(ctl("data", "skip-record", "--config", path(id, "holdfast.conf"), "--index", String(index), "--json", ...more));
 const each = (command, ids) => Promise.all(ids.map((id) => cluster.command(command, String(id))));
 const segments = (id, dir = "") => readdirSync(path(id, "data", dir, "log")).filter((name) => name.endsWith(".seg")).sort();
-const quarantines = (id) => readdirSync(path(id, "data")).filter((name) => name.startsWith("aside-"));
+const quarantines = (id) => readdirSync(path(id, "data")).filter((name) => name.startsWith("quarantine-"));
 const summary = (records) => records.map((r) => [r.type, r.id ?? r.queue]);
 
 function crc32c(...buffers) {
@@ -75,7 +75,7 @@ async function runUntilExit(ids) {
 const converged = (ids = ALL) => until(() => {
   const views = ids.map((id) => {
     const status = cluster.ctl(id, "cluster", "status");
-    assert.ok(status.ready && status.gate === "open" && status.applied_index === status.last_index, JSON.stringify(status));
+    assert.ok(status.ready && status.recovering === false && status.applied_index === status.last_index, JSON.stringify(status));
     return [status.applied_index, status.chain, cluster.ctl(id, "cluster", "digest").digest];
   });
   for (const view of views) assert.deepEqual(view, views[0]);

@@ -30,9 +30,9 @@ after(() => t?.cluster.down());
 test("each kind is listed as what it is, with the settings that it has", async () => {
   await t.publish("news", numbered(2));
   const { queues } = await t.json("queue list");
-  const has = (q) => ["archive-days", "max-replays-per-day", "lease-secs", "dead-letters-to"].filter((s) => s in q.settings).join(" ");
+  const has = (q) => ["archive-days", "max-replays-per-day", "lease-secs", "dead-letter-queue"].filter((s) => s in q.settings).join(" ");
   assert.deepEqual(queues.slice(0, 4).map((q) => [q.queue, q.kind, has(q)]), [
-    ["demo", "queue", "lease-secs dead-letters-to"],
+    ["demo", "queue", "lease-secs dead-letter-queue"],
     ["news", "topic", "archive-days"],
     ["cms.dlq", "dlq", "lease-secs"],
     ["cms", "subscription", "max-replays-per-day lease-secs"],
@@ -50,8 +50,8 @@ test("what cannot be done is said, and changes nothing", async () => {
     [5, /there is a subscription 'cms' already/, "topic create cms"],
     [2, /lease-secs is no setting of a topic/, "topic create t lease-secs=5"],
     [2, /archive-days is no setting of a queue/, "queue set demo archive-days=5"],
-    [2, /dead-letters-to is no setting of a subscription/, "queue set cms dead-letters-to=demo"],
-    [7, /is a topic/, "queue set demo dead-letters-to=news"],
+    [2, /dead-letter-queue is no setting of a subscription/, "queue set cms dead-letter-queue=demo"],
+    [7, /is a topic/, "queue set demo dead-letter-queue=news"],
     [2, /name it with --topic/, "subscription create s"],
     [4, /no topic 'demo': that is a queue/, "subscription create s --topic demo"],
     [2, /1 to 116 of/, `subscription create ${"s".repeat(117)} --topic news`],
@@ -103,7 +103,7 @@ test("bad requests are refused, and the operator's commands are out of reach", a
     [631, { cmd: "subscription show", name: "é".repeat(999) }],
     [101, { cmd: "topic list", context: {} }],
   ]);
-  assert.deepEqual((await t.json("run list")).runs, []);
+  assert.deepEqual((await t.json("task list")).tasks, []);
 });
 
 test("an access key logs in as an administrator with its own rights, until it ends", async () => {
@@ -115,7 +115,7 @@ test("an access key logs in as an administrator with its own rights, until it en
   const c = await t.client("app", "admin", reader);
   await expect(c, [
     [0, { cmd: "getmsgs", after: "", count: 1 }],
-    [DENIED, { cmd: "purge", place: "all", count: 1 }],
+    [DENIED, { cmd: "purge", state: "all", count: 1 }],
     [DENIED, { cmd: "addmsg", body: "x" }],
     [DENIED, { cmd: "setcfg", "max-ws-msg-len": 2048 }],
     [DENIED, { cmd: "subscription set", name: "app", settings: { "lease-secs": 1 } }],

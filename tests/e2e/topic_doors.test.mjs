@@ -49,7 +49,7 @@ async function logIn(queue, role, more) {
   return client;
 }
 async function http(request) {
-  const response = await HttpConnection.once(node.pull, request);
+  const response = await HttpConnection.once(node.sqs, request);
   if (response.status < 200 || response.status > 299) throw new Error(outcome(response));
   return response.text;
 }

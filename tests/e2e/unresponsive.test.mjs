@@ -12,7 +12,7 @@ let proxies, cluster, key, leader, follower, other, followerPid;
 
 before(async () => {
   proxies = await PeerProxies.open(3);
-  cluster = await Cluster.up({ set: { "election-ms": ELECTION_MS, ...proxies.settings } });
+  cluster = await Cluster.up({ set: { "election-timeout-ms": ELECTION_MS, ...proxies.settings } });
   key = cluster.info.access_key;
   [follower, leader, other] = cluster.info.nodes;
   followerPid = cluster.pids()[0];
@@ -23,20 +23,20 @@ after(async () => {
   await proxies?.close();
 });
 
-const readyz = (node) => get(`${node.http}/readyz`);
+const readyz = (node) => get(`${node.metrics}/readyz`);
 const gauge = async (name, queue) => value(await scrape(leader), name, { queue });
 const countEvents = (event) => readLog(leader).filter((line) => line.event === event && Number(line.peer) === follower.id).length;
 const receiveRequest = (queue) => sqsRequest(key, "ReceiveMessage", { QueueUrl: queue, WaitTimeSeconds: 20, VisibilityTimeout: 600, AttributeNames: ["All"] });
 
 async function sqs(node, action, parameters) {
-  const { status, text } = await HttpConnection.once(node.pull, sqsRequest(key, action, parameters));
+  const { status, text } = await HttpConnection.once(node.sqs, sqsRequest(key, action, parameters));
   assert.equal(status, 200, text);
   return JSON.parse(text);
 }
 
 const send = (queue, body) => sqs(leader, "SendMessage", { QueueUrl: queue, MessageBody: body });
-const sqsPoll = async (node, queue) => JSON.parse((await HttpConnection.once(node.pull, receiveRequest(queue))).text).Messages?.[0];
-const smqPoll = (node, queue) => HttpConnection.once(node.pull, smqRequest(key, "GET", `/queues/${queue}/messages?waitseconds=20`));
+const sqsPoll = async (node, queue) => JSON.parse((await HttpConnection.once(node.sqs, receiveRequest(queue))).text).Messages?.[0];
+const smqPoll = (node, queue) => HttpConnection.once(node.sqs, smqRequest(key, "GET", `/queues/${queue}/messages?waitseconds=20`));
 
 /** Causes the fault, and waits until the leader has noticed it. */
 async function silence(fault) {
@@ -60,7 +60,7 @@ for (const [name, [fault, heal]] of Object.entries(FAULTS)) {
       const body = i % 2 ? (await sqsPoll(node, queue))?.Body : elements((await smqPoll(node, queue)).text, "MessageBody")[0];
       got[node.id].push(body);
     });
-    await until(async () => (await gauge("holdfast_queue_polls", queue)) === 30);
+    await until(async () => (await gauge("holdfast_queue_long_polls", queue)) === 30);
     try {
       await silence(fault);
       await Promise.all(Array.from({ length: 30 }, (_, i) => send(queue, `job${i}`)));
@@ -95,9 +95,9 @@ test("the WebSocket subscribers and AMQP links of a stopped follower get no mess
 
 test("a message whose client disconnected before the reply was written is released and not counted", async () => {
   await sqs(leader, "CreateQueue", { QueueName: "abandoned" });
-  const client = await HttpConnection.open(follower.pull);
+  const client = await HttpConnection.open(follower.sqs);
   client.ask(receiveRequest("abandoned"));
-  await until(async () => (await gauge("holdfast_queue_polls", "abandoned")) === 1);
+  await until(async () => (await gauge("holdfast_queue_long_polls", "abandoned")) === 1);
   try {
     // The leader does not learn of the disconnect, and the reply arrives after it.
     await proxies.block(followerPid, leader.id);

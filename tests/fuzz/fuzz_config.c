@@ -72,17 +72,17 @@ put_config(struct bytes *out, const struct config *c)
     put_text(out, "cluster-token", c->cluster_token);
     put_members(out, &c->initial_cluster);
     put_text(out, "data-dir", c->data_dir);
-    put_listen(out, "client-listen", &c->client_listen);
-    put_listen(out, "pull-listen", &c->pull_listen);
-    put_listen(out, "pull-tls-listen", &c->pull_tls_listen);
+    put_listen(out, "websocket-listen", &c->websocket_listen);
+    put_listen(out, "sqs-listen", &c->sqs_listen);
+    put_listen(out, "sqs-tls-listen", &c->sqs_tls_listen);
     put_listen(out, "admin-listen", &c->admin_listen);
-    put_text(out, "allow-plain", c->allow_plain ? "yes" : "no");
-    put_text(out, "pull-cors-origin", c->pull_cors_origin);
+    put_text(out, "allow-plaintext", c->allow_plain ? "yes" : "no");
+    put_text(out, "sqs-cors-origin", c->sqs_cors_origin);
     put_text(out, "cluster-listen", c->cluster_listen);
-    put_text(out, "http-listen", c->http_listen);
+    put_text(out, "metrics-listen", c->metrics_listen);
     put_text(out, "control-socket", c->control_socket);
-    put_text(out, "client-cert", c->client_cert);
-    put_text(out, "client-key", c->client_key);
+    put_text(out, "tls-cert", c->client_cert);
+    put_text(out, "tls-key", c->client_key);
     put_text(out, "cluster-ca", c->cluster_ca);
     put_text(out, "cluster-cert", c->cluster_cert);
     put_text(out, "cluster-key", c->cluster_key);
@@ -94,8 +94,8 @@ put_config(struct bytes *out, const struct config *c)
     put_text(out, "instance-type", c->instance_type);
     put_text(out, "region", c->region);
     put_number(out, "network-threads", c->network_threads);
-    put_number(out, "election-ms", c->election_ms);
-    put_number(out, "heartbeat-ms", c->heartbeat_ms);
+    put_number(out, "election-timeout-ms", c->election_ms);
+    put_number(out, "heartbeat-interval-ms", c->heartbeat_ms);
     put_number(out, "recovery-grace-secs", c->recovery_grace_secs);
     put_number(out, "drain-secs", c->drain_secs);
     if (c->snapshot_min_bytes != 0)
@@ -118,8 +118,8 @@ check_range(const struct config *c)
         for (uint32_t j = 0; j < i; j++)
             require(c->initial_cluster.members[j].id != m->id);
     }
-    require(c->client_listen.count >= 1);
-    require(c->client_listen.count <= CONFIG_LISTEN_MAX);
+    require(c->websocket_listen.count >= 1);
+    require(c->websocket_listen.count <= CONFIG_LISTEN_MAX);
     require(c->cluster_token[0] != '\0' && c->data_dir[0] != '\0');
     require(c->heartbeat_ms * 3 <= c->election_ms && c->election_ms <= 60000);
     require(c->network_threads <= 64 && c->drain_secs <= 600);
@@ -140,8 +140,8 @@ fits_line(const struct config_listen *l)
 static bool
 fits_lines(const struct config *c)
 {
-    return fits_line(&c->client_listen) && fits_line(&c->pull_listen) &&
-           fits_line(&c->pull_tls_listen) && fits_line(&c->admin_listen) &&
+    return fits_line(&c->websocket_listen) && fits_line(&c->sqs_listen) &&
+           fits_line(&c->sqs_tls_listen) && fits_line(&c->admin_listen) &&
            strlen(c->control_socket) <= ITEM_BYTES;
 }
 

@@ -88,7 +88,7 @@ note_given_up(struct sim *s, const struct sim_node *leader, struct sim_node *n)
 void
 stay_event(struct sim *s, struct sim_node *n, const char *event, const char *fields)
 {
-    if (strcmp(event, "gateway.gone") == 0)
+    if (strcmp(event, "gateway.lost") == 0)
         note_given_up(s, n, &s->nodes[strtoul(fields + strlen("peer="), NULL, 10)]);
     if (strcmp(event, "clients.closed") == 0 && strstr(fields, "given this node up"))
         n->is_told_gone = n->was_given_up;

@@ -114,7 +114,7 @@ event_cb(void *ctx, const char *event, const char *fields)
         elected(s, n);
     if (strcmp(event, "snapshot.encoded") == 0)
         s->counts.snapshots++;
-    if (strcmp(event, "leader.frozen") == 0)
+    if (strcmp(event, "leader.fenced") == 0)
         s->counts.freezes++;
     /* replica is NULL while it opens: that is a restart, not an install. */
     if (strcmp(event, "snapshot.restored") == 0 && n->replica != NULL) {

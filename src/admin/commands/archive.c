@@ -47,13 +47,13 @@ put_node(struct bytes *text,
 {
     json_object_begin(w, NULL);
     json_put_u64(w, "node", id);
-    json_put_bool(w, "heard", report != NULL);
+    json_put_bool(w, "reported", report != NULL);
     bytes_printf(text, "node %" PRIu64 ": ", id);
     if (report == NULL) {
         bytes_put_text(text, "not heard from\n");
     } else {
         json_put_u64(w, "file_bytes", report->file_bytes);
-        json_put_u64(w, "room_bytes", report->room_bytes);
+        json_put_u64(w, "capacity_bytes", report->room_bytes);
         json_put_u64(w, "suspect", report->suspect);
         json_put_u64(w, "missing", report->missing);
         json_put_u64(w, "lost", report->lost);

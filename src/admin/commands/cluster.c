@@ -37,7 +37,7 @@ put_disk(struct json_writer *w, struct node *n, const struct rlog_status *s)
     json_put_bool(w, "disk_slow", s->is_slow);
     json_put_u64(w, "disk_free_bytes", d.free_bytes);
     json_put_u64(w, "reserve_bytes", d.reserve_bytes);
-    json_put_bool(w, "room", s->has_room);
+    json_put_bool(w, "has_disk_space", s->has_room);
 }
 
 static void
@@ -62,10 +62,10 @@ run_status(struct command *command)
     json_put_u64(&w, "snapshot_index", s.log.snapshot_index);
     char chain[17];
     (void)snprintf(chain, sizeof chain, "%016llx", (unsigned long long)s.log.chain);
-    json_put_string(&w, "chain", chain);
+    json_put_string(&w, "applied_hash", chain);
     json_put_bool(&w, "serving", s.is_serving);
     json_put_bool(&w, "ready", is_ready);
-    json_put_string(&w, "gate", s.log.is_gated ? "closed" : "open");
+    json_put_bool(&w, "recovering", s.log.is_gated);
     json_put_bool(&w, "rejoining", s.log.is_rejoining);
     json_put_u64(&w, "format_version",
                  broker_format_version(replica_broker(n->replica)));

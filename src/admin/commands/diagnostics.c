@@ -1,5 +1,5 @@
 /* Commands: those that only look, for the console and for holdfastctl problems
- * (holdfast-insight(7)). src/diagnostics writes the answers; arguments and rights are here.
+ * (holdfast-diagnostics(7)). src/diagnostics writes the answers; arguments and rights are here.
  *
  * Those that show numbers answer at once: they are asked every second, and waiting for a
  * barrier would add an entry to the log each time. Those that show messages do wait. */
@@ -82,7 +82,7 @@ offer_runs(struct ranking *ranking, const struct queue *q, uint64_t ended_after_
 static void
 put_runs(struct command *command, struct json_writer *w, const struct ranking *ranking)
 {
-    json_array_begin(w, "runs");
+    json_array_begin(w, "tasks");
     for (uint32_t i = 0; i < ranking->count; i++) {
         const struct queue *q = ranking->top[i].item;
         command_put_run(command, w, NULL, q, run_by_age(q, ranking->top[i].part));

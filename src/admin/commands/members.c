@@ -138,7 +138,7 @@ say_change(struct command *command,
     json_put_u64(&w, "id", change->id);
     json_put_bool(&w, "done", state == RLOG_CHANGE_DONE);
     json_put_string(&w, "state", state_word(state));
-    json_put_string(&w, "what", rlog_change_name(state));
+    json_put_string(&w, "detail", rlog_change_name(state));
     json_put_bool(&w, "connected", is_connected);
     json_put_bool(&w, "caught_up", is_connected && lag <= RLOG_CHANGE_NEAR);
     json_put_u64(&w, "lag", lag);

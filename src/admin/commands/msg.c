@@ -51,7 +51,7 @@ put_story(struct command *command,
     json_object_begin(&w, NULL);
     json_put_string(&w, "queue", q->name);
     json_put_string(&w, "id", id);
-    json_put_string(&w, "place", story->place);
+    json_put_string(&w, "state", story->place);
     json_put_u64(&w, "deliveries", story->deliveries);
     json_put_u64(&w, "dropped", story->dropped);
     json_array_begin(&w, "events");

@@ -84,15 +84,16 @@ read_target(struct command *command, const char *name, uint64_t *ret_number)
         return false;
     if (name[0] != '\0' && (q == NULL || strcmp(name, command->argv[2]) == 0)) {
         command_fail(command, q == NULL ? EXIT_NOT_FOUND : EXIT_USAGE,
-                     q == NULL ? "dead-letters-to: there is no queue '%s'"
-                               : "dead-letters-to: '%s' is the queue itself; its dead "
-                                 "letters stay with it when nothing is given",
+                     q == NULL
+                         ? "dead-letter-queue: there is no queue '%s'"
+                         : "dead-letter-queue: '%s' is the queue itself; its dead "
+                           "letters stay with it when nothing is given",
                      name);
         return false;
     }
     if (q != NULL && q->topic != NULL) {
         command_refuse(command, FAILURE_IS_TOPIC,
-                       "dead-letters-to: '%s' is a topic, which holds no messages",
+                       "dead-letter-queue: '%s' is a topic, which holds no messages",
                        name);
         return false;
     }

@@ -22,7 +22,7 @@ bool command_read_settings(struct command *command,
 bool command_read_filter(struct command *command,
                          const struct command_args *args,
                          struct filter *filter) MUST_USE;
-/* A value as people write it: a word, a number, or the queue of dead-letters-to ("": they
+/* A value as people write it: a word, a number, or the queue of dead-letter-queue ("": they
  * stay). */
 #define COMMAND_SETTING_BYTES (LIMIT_QUEUE_NAME_BYTES + 1)
 void command_format_setting(const struct state *s,

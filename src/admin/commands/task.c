@@ -54,7 +54,7 @@ command_put_run(struct command *command,
     char id[UUID_TEXT_SIZE + 1] = "";
     uuid_format(&run->id, id);
     json_object_begin(w, key);
-    json_put_string(w, "run", id);
+    json_put_string(w, "task", id);
     json_put_string(w, "queue", q->name);
     json_put_string(w, "kind", run_kind_name(run->kind));
     json_put_string(w, "state", run_state_name(run->state));
@@ -110,7 +110,7 @@ command_answer_start(struct command *command,
         answer(command, q, run_by_age(q, 0));
     else if (code == FAILURE_RUNS)
         command_refuse(command, code,
-                       "a %s of queue %s is running already: see 'run list'",
+                       "a %s of queue %s is running already: see 'task list'",
                        run_kind_name(spec->kind), q->name);
     else if (code == FAILURE_NO_TARGET)
         command_refuse(command, code, "--to: there is no other queue '%.*s'",
@@ -129,7 +129,7 @@ command_answer_start(struct command *command,
 static bool
 is_of_noun(const struct command *command, const struct queue_run *run)
 {
-    return run_is_replay(run->kind) || strcmp(command->argv[0], "run") == 0;
+    return run_is_replay(run->kind) || strcmp(command->argv[0], "task") == 0;
 }
 
 /* The queue of the run that the command names. NULL: the command has failed and is
@@ -139,8 +139,8 @@ find_run(struct command *command, struct uuid *ret_id)
 {
     const struct state *s = replica_state(command->node->replica);
     if (!command_read_id(command->argv[2], ret_id)) {
-        command_fail(command, EXIT_USAGE, "'%s' is not the id of a run: see 'run list'",
-                     command->argv[2]);
+        command_fail(command, EXIT_USAGE,
+                     "'%s' is not the id of a run: see 'task list'", command->argv[2]);
         return NULL;
     }
     LIST_FOREACH (node, &s->queues) {
@@ -193,19 +193,19 @@ list_of_queue(struct command *command, struct json_writer *w, const struct queue
 static void
 run_run_list(struct command *command)
 {
-    command_list(command, COMMAND_QUEUE, "runs", list_of_queue);
+    command_list(command, COMMAND_QUEUE, "tasks", list_of_queue);
 }
 
 static void
 run_replay_list(struct command *command)
 {
-    command_list(command, COMMAND_SUBSCRIPTION, "runs", list_of_queue);
+    command_list(command, COMMAND_SUBSCRIPTION, "tasks", list_of_queue);
 }
 
 const struct command_info COMMANDS_RUN[] = {
-    {"run", "list", COMMAND_BY_RIGHT, 0, 2, run_run_list, "run list [--queue NAME]"},
-    {"run", "show", COMMAND_BY_RIGHT, 1, 1, run_run_show, "run show ID"},
-    {"run", "cancel", COMMAND_BY_RIGHT, 1, 1, run_run_cancel, "run cancel ID"},
+    {"task", "list", COMMAND_BY_RIGHT, 0, 2, run_run_list, "task list [--queue NAME]"},
+    {"task", "show", COMMAND_BY_RIGHT, 1, 1, run_run_show, "task show ID"},
+    {"task", "cancel", COMMAND_BY_RIGHT, 1, 1, run_run_cancel, "task cancel ID"},
     {"replay", "list", COMMAND_BY_RIGHT, 0, 2, run_replay_list,
      "replay list [--subscription NAME]"},
     {"replay", "show", COMMAND_BY_RIGHT, 1, 1, run_run_show, "replay show ID"},

@@ -45,7 +45,7 @@ finish(int fd, bool is_done, const char *doing, const char *path)
         (void)close(fd);
     if (is_done)
         return ST_OK;
-    log_limited(LOG_ERROR, "archive.failed", "doing=%s file=%s what=%s", doing,
+    log_limited(LOG_ERROR, "archive.failed", "doing=%s file=%s detail=%s", doing,
                 log_quote(path), log_quote(strerror(error)));
     return error == ENOSPC || error == EDQUOT ? ST_FULL : ST_IO;
 }

@@ -123,7 +123,7 @@ archive_thread_open(const char *data_dir,
         *ret_thread = t;
         return ST_OK;
     }
-    log_event(LOG_ERROR, "archive.failed", "doing=start what=%s consequence=exiting",
+    log_event(LOG_ERROR, "archive.failed", "doing=start detail=%s consequence=exiting",
               log_quote("no thread or no descriptor"));
     if (t->wake_fd >= 0)
         (void)close(t->wake_fd);

@@ -36,7 +36,7 @@ ask_step(struct bulk *b, struct admin *a, const char *last)
     bytes_printf(&request, "{\"cmd\":\"%s\",\"count\":%llu", b->cmd,
                  (unsigned long long)most);
     if (b->place != NULL)
-        bytes_printf(&request, ",\"place\":\"%s\"", b->place);
+        bytes_printf(&request, ",\"state\":\"%s\"", b->place);
     if (last[0] != '\0')
         bytes_printf(&request, ",\"after\":\"%s\"", last);
     bytes_put_slice(&request, slice_of(b->filter.data, b->filter.size));
@@ -323,7 +323,7 @@ static void
 print_history(const struct admin *a)
 {
     struct slice id = answer_text(&a->fields, "id");
-    struct slice place = answer_text(&a->fields, "place");
+    struct slice place = answer_text(&a->fields, "state");
     struct bytes csv = {0};
     struct bytes json = {0};
     struct bytes text = {0};
@@ -331,7 +331,7 @@ print_history(const struct admin *a)
     json_write_begin(&w, &json);
     json_object_begin(&w, NULL);
     json_put_text(&w, "id", id);
-    json_put_text(&w, "place", place);
+    json_put_text(&w, "state", place);
     json_put_u64(&w, "deliveries", answer_u64(&a->fields, "deliveries"));
     json_put_u64(&w, "dropped", answer_u64(&a->fields, "dropped"));
     json_array_begin(&w, "events");

@@ -151,7 +151,7 @@ receive(struct download *d)
 static enum ctl_exit
 receive_end(struct download *d)
 {
-    static const char whole[] = "{\"whole\":true}";
+    static const char whole[] = "{\"complete\":true}";
     enum ctl_exit code = read_answer(d);
     if (code != CTL_DONE)
         return code;

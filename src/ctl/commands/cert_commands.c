@@ -1,4 +1,4 @@
-/* cert ca, cert node, cert client-tls, cert show: certificates for those who have no CA
+/* cert ca, cert node, cert server, cert show: certificates for those who have no CA
  * of their own. Keys are readable by their owner alone, and nothing is written over
  * without --yes. */
 #include "base/json.h"
@@ -232,7 +232,7 @@ ctl_cert_client_tls(const struct options *o, int argc, char **argv)
     if (o->dns == NULL)
         return ctl_fail(o, CTL_USAGE,
                         "--dns is wanted: the names that clients connect to");
-    return make_signed(o, &request, "client-tls");
+    return make_signed(o, &request, "server");
 }
 
 enum ctl_exit

@@ -239,5 +239,5 @@ ctl_audit(const struct options *o, int argc, char **argv)
 enum ctl_exit
 ctl_notices(const struct options *o, int argc, char **argv)
 {
-    return run(o, "notices", argc > 0 ? argv[0] : NULL);
+    return run(o, "notifications", argc > 0 ? argv[0] : NULL);
 }

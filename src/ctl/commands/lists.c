@@ -76,9 +76,9 @@ static const struct list KEYS = {
      {"allows", "allow", CELL_TEXT}},
     3};
 
-static const struct list RUNS = {{"run", "list"},
-                                 "runs",
-                                 {{"run", "run", CELL_TEXT},
+static const struct list RUNS = {{"task", "list"},
+                                 "tasks",
+                                 {{"task", "task", CELL_TEXT},
                                   {"queue", "queue", CELL_TEXT},
                                   {"kind", "kind", CELL_TEXT},
                                   {"state", "state", CELL_TEXT},
@@ -109,8 +109,8 @@ static const struct list SUBSCRIPTIONS = {{"subscription", "list"},
                                           7};
 
 static const struct list REPLAYS = {{"replay", "list"},
-                                    "runs",
-                                    {{"run", "run", CELL_TEXT},
+                                    "tasks",
+                                    {{"task", "task", CELL_TEXT},
                                      {"subscription", "queue", CELL_TEXT},
                                      {"kind", "kind", CELL_TEXT},
                                      {"state", "state", CELL_TEXT},

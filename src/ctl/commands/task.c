@@ -31,7 +31,7 @@ read_run(const struct control_answer *a, struct seen *seen)
     json_object_init(&run);
     bool is_run = a->exit == CTL_DONE &&
                   answer_parse(slice_of(a->json.data, a->json.size), &run) &&
-                  answer_copy_text(&run, "run", seen->id, sizeof seen->id) &&
+                  answer_copy_text(&run, "task", seen->id, sizeof seen->id) &&
                   answer_copy_text(&run, "state", seen->state, sizeof seen->state) &&
                   seen->id[0] != '\0';
     if (is_run) {
@@ -48,7 +48,7 @@ read_run(const struct control_answer *a, struct seen *seen)
 static enum ctl_exit
 ask_again(const struct options *o, const char *id, struct control_answer *a)
 {
-    const char *words[] = {"run", "show", id};
+    const char *words[] = {"task", "show", id};
     uint64_t until_ms = now_monotonic_ms() + SILENCE_MS;
     struct options plain = *o;
     enum ctl_exit code;
@@ -64,7 +64,7 @@ ask_again(const struct options *o, const char *id, struct control_answer *a)
     } while (now_monotonic_ms() < until_ms);
     return ctl_fail(o, code == CTL_DONE ? CTL_NO_LEADER : code,
                     "%s. The run goes on whenever the cluster has a leader: "
-                    "holdfastctl run watch %s",
+                    "holdfastctl task watch %s",
                     code == CTL_DONE ? "there is no leader" : o->state->hushed, id);
 }
 
@@ -77,7 +77,7 @@ watch(const struct options *o, struct control_answer *a)
     struct seen told = {.moved = 0};
     enum ctl_exit code = CTL_DONE;
     int pause_ms = PAUSE_LEAST_MS;
-    ctl_progress_begin(&progress, "run", PROGRESS_COUNT);
+    ctl_progress_begin(&progress, "task", PROGRESS_COUNT);
     while (code == CTL_DONE && read_run(a, &seen)) { /* bound: the run */
         if (strcmp(seen.state, "running") != 0) {
             a->exit = strcmp(seen.state, "finished") == 0 ? CTL_DONE : CTL_FAILED;
@@ -129,7 +129,7 @@ ctl_run_move(const struct options *o, int argc, char **argv)
 enum ctl_exit
 ctl_run_watch(const struct options *o, int argc, char **argv)
 {
-    return ask_and_watch(o, "run", "show", argc, argv);
+    return ask_and_watch(o, "task", "show", argc, argv);
 }
 
 enum ctl_exit

@@ -177,7 +177,7 @@ fail_port(const struct options *o, const char *sign)
     return ctl_fail(
         o, CTL_UNREACHABLE,
         "%s: what answers there is no admin port of a node (%s): an https "
-        "URL wants the port of admin-listen; that of client-listen takes wss",
+        "URL wants the port of admin-listen; that of websocket-listen takes wss",
         o->state->https->name, sign);
 }
 

@@ -147,7 +147,7 @@ void
 push_format(const struct push *push, struct bytes *out)
 {
     if (push->event.size > 0) {
-        bytes_put_text(out, "{\"cmd\":\"notices\",\"events\":[");
+        bytes_put_text(out, "{\"cmd\":\"notifications\",\"events\":[");
         bytes_put(out, push->event.data, push->event.size);
         bytes_put_text(out, "]}");
         return;

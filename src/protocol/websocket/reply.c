@@ -246,7 +246,7 @@ static void
 put_story(const struct message_story *story, struct bytes *out)
 {
     put_id_field(out, SUCCESS ",\"id\":\"", &story->id, "\"");
-    bytes_printf(out, ",\"place\":\"%s\"", story->place);
+    bytes_printf(out, ",\"state\":\"%s\"", story->place);
     put_number_field(out, ",\"deliveries\":", story->deliveries);
     put_number_field(out, ",\"dropped\":", story->dropped);
     if (story->lease_until_ms != 0)

@@ -229,7 +229,7 @@ static const struct command {
     [ADMIN_PURGE] = {"purge", request_read_purge},
     [ADMIN_HISTORY] = {"history", read_message},
     [ADMIN_AUDIT] = {"audit", read_events},
-    [ADMIN_NOTICES] = {"notices", read_events},
+    [ADMIN_NOTICES] = {"notifications", read_events},
     [ADMIN_REMOTE] = {NULL, read_nothing},
 };
 

@@ -111,7 +111,7 @@ request_read_purge(struct request_parser *p, struct request *r, uint16_t *code)
 {
     static const char *const names[] = {
         [BULK_WAITING] = "waiting", [BULK_ALL] = "all", [BULK_DLQ] = "dlq"};
-    const struct json_member *place = json_find(&p->object, "place");
+    const struct json_member *place = json_find(&p->object, "state");
     bool is_good = false;
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         if (!is_text(p, place, names[i]))

@@ -22,7 +22,7 @@ const surprises = [];
 let sentAgain = 0;
 let isSending = true;
 
-const cluster = await Cluster.up({ set: { "election-ms": 1000 } });
+const cluster = await Cluster.up({ set: { "election-timeout-ms": 1000 } });
 const { nodes, queue, access_key: key } = cluster.info;
 
 /** Calls use() with a connection to one node after the other, while there is work. */

@@ -28,7 +28,7 @@ for (const nodes of [[1], [1, 2, 3]]) describe(`${nodes.length} nodes`, () => {
   before(async () => {
     cluster.dir = mkdtempSync("/tmp/holdfast-archive.");
     await power("make", nodes.length);
-    const settings = [`boot-id-file=${cluster.dir}/node{id}/boot-id`, "snapshot-min-bytes=4000000", "election-ms=4000"];
+    const settings = [`boot-id-file=${cluster.dir}/node{id}/boot-id`, "snapshot-min-bytes=4000000", "election-timeout-ms=4000"];
     cluster.info = JSON.parse(await cluster.command("up", "--json", "--nodes", nodes.length, "--base-port", process.env.DRILL_PORT ?? 23560,
       ...settings.flatMap((s) => ["--set", s])));
     cluster.ca = readFileSync(cluster.info.ca);

@@ -93,7 +93,7 @@ export const attacks = {
 
   "sends-without-commits": {
     async run(t) {
-      const all = await t.open(600, { isKnown: true, urls: [t.leader.pull] });
+      const all = await t.open(600, { isKnown: true, urls: [t.leader.sqs] });
       const request = t.sqs("SendMessage", { QueueUrl: "missing", MessageBody: "x".repeat(MIB) });
       await withoutFollowers(t, async () => {
         for (let i = 0; i < all.length; i += 30) await dump(all.slice(i, i + 30), request, 80);
@@ -106,7 +106,7 @@ export const attacks = {
       const request = t.sqs("SendMessage", { QueueUrl: "missing", MessageBody: "x".repeat(MIB) });
       await withoutFollowers(t, async () => {
         for (const end = Date.now() + 2000; Date.now() < end; await sleep(10)) {
-          for (const c of await t.open(4, { urls: [t.leader.pull] })) c.socket.end(request);
+          for (const c of await t.open(4, { urls: [t.leader.sqs] })) c.socket.end(request);
         }
       });
     },

@@ -126,7 +126,7 @@ async function untilWhole(id) {
     const leader = mark === 0 && await cluster.leader();
     if (leader) mark = status(leader)?.commit_index ?? 0;
     const mine = mark && status(id);
-    return mine && mine.gate === "open" && !mine.rejoining && mine.applied_index >= mark;
+    return mine && mine.recovering === false && !mine.rejoining && mine.applied_index >= mark;
   }, `node ${id} is whole again`);
 }
 
@@ -191,7 +191,7 @@ function flip(id, { file, at, bit }) {
 function checkAside(id, name, before) {
   for (const [file, bytes] of before)
     if (!isKept(join(data(id), name, file), bytes)) fail(`node ${id}: ${name} does not have ${file} as it was`);
-  if (!existsSync(join(data(id), name, "why"))) fail(`node ${id}: ${name} does not say why`);
+  if (!existsSync(join(data(id), name, "reason"))) fail(`node ${id}: ${name} does not say why`);
   rmSync(join(data(id), name), { recursive: true });
 }
 
@@ -208,9 +208,9 @@ async function oneFlip(n, id) {
   await cluster.verb("start", id);
   await untilWhole(id);
   const said = nodeLog(id).slice(logged);
-  const asides = readdirSync(data(id)).filter((name) => name.startsWith("aside"));
+  const asides = readdirSync(data(id)).filter((name) => name.startsWith("quarantine"));
   const outcome = asides.length > 0 ? "set aside and repaired from the others"
-    : said.includes("event=log.tail_cut") ? "cut off as a torn tail"
+    : said.includes("event=raft.tail_truncated") ? "cut off as a torn tail"
     : place.kind === "meta" ? "repaired from the other copy"
     : place.kind === "boot" ? "taken as a crash"
     : "harmless";

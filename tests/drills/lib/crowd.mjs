@@ -92,7 +92,7 @@ async function openPull(member, queue) {
   const { crowd, node } = member;
   const door = PULL[queue];
   const requests = (body) => door.protocol({ cluster: crowd.cluster, queue, body, nextKey: () => undefined });
-  const connection = await HttpConnection.open(node.pulls, { ...crowd.tls, host: node.host });
+  const connection = await HttpConnection.open(node.sqs_tls, { ...crowd.tls, host: node.host });
   /** The text of a success. usual: the failures that are no surprise. */
   async function ask(request, usual) {
     const response = await connection.ask(request);

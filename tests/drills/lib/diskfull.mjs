@@ -219,7 +219,7 @@ async function fullFollower() {
   fill(id);
   await until(() => status(id)?.disk_full, `node ${id} says so`);
   await until(() => status(leader)?.peers.find((p) => String(p.id) === id)?.disk_full, "its leader knows");
-  check(status(leader).room === true, "two of three have room");
+  check(status(leader).has_disk_space === true, "two of three have room");
   // A backlog that no snapshot fits in: the reserve is used up, and it stops acknowledging.
   subscribing = false;
   bodyBytes = 28000;
@@ -247,10 +247,10 @@ async function fullLeader() {
   }, "it hands over", 20000);
   await moreConfirmed(100, "publishing goes on");
   await staysLeader(next, 8000, "one full of three");
-  check(/event=leader\.moves .*why=disk_full/.test(nodeLog(leader)), "the old leader says why");
+  check(/event=leader\.transfer .*reason=disk_full/.test(nodeLog(leader)), "the old leader says why");
   free(leader);
   await until(() => status(leader)?.disk_full === false, "it has room again");
-  check(/event=disk\.full /.test(nodeLog(leader)) && /event=disk\.room /.test(nodeLog(leader)), "both are in its log");
+  check(/event=disk\.full /.test(nodeLog(leader)) && /event=disk\.space_recovered /.test(nodeLog(leader)), "both are in its log");
 }
 
 async function restartAll() {
@@ -319,7 +319,7 @@ async function slowLeader() {
   }, "leadership moves away", 15000);
   await moreConfirmed(200, "publishing goes on");
   await staysLeader(next, 15000, "one slow of three");
-  check(/event=disk\.slow /.test(nodeLog(leader)) && /event=leader\.moves .*why=disk_slow/.test(nodeLog(leader)), "the old leader says why");
+  check(/event=disk\.slow /.test(nodeLog(leader)) && /event=leader\.transfer .*reason=disk_slow/.test(nodeLog(leader)), "the old leader says why");
   check(status(leader)?.disk_slow === true, "it is shown");
   rmSync(file);
   await staysLeader(next, 5000, "slow no more");

@@ -48,7 +48,7 @@ class Trial {
     this.key = cluster.info.access_key;
     this.leader = cluster.info.nodes[leader - 1];
     this.followers = cluster.info.nodes.filter((node) => node !== this.leader);
-    this.urls = [this.leader.pull, this.followers[0].pull];
+    this.urls = [this.leader.sqs, this.followers[0].sqs];
   }
 
   sqs(action, parameters) {
@@ -57,7 +57,7 @@ class Trial {
 
   /** A request from another address than the attacker's, which has to succeed. */
   async expect(request) {
-    const response = await HttpConnection.once(this.leader.pull, request);
+    const response = await HttpConnection.once(this.leader.sqs, request);
     assert.equal(outcome(response), "200", `a good request got ${outcome(response)}`);
     return response;
   }

@@ -35,7 +35,7 @@ class Run {
 
   start(node, role) {
     const { id, secret } = this.cluster.info.access_key;
-    const env = { ...process.env, AWS_ENDPOINT_URL_SQS: node.pull, AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, no_proxy: "localhost" };
+    const env = { ...process.env, AWS_ENDPOINT_URL_SQS: node.sqs, AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, no_proxy: "localhost" };
     const child = spawn(this.application[0], [this.application[1], role], { env, detached: true });
     child.stdin.on("error", () => {}); // one that has ended is noticed by its jobs
     child.stderr.on("data", (text) => { this.errors = (this.errors + text).slice(-4000); });
@@ -95,7 +95,7 @@ let [passed, failed] = [0, 0];
 for (const name of process.argv.length > 2 ? process.argv.slice(2) : Object.keys(applications)) {
   if (!(name in applications)) throw new Error(`there is no application ${name}, but ${Object.keys(applications).join(" and ")}`);
   const began = Date.now();
-  const run = new Run(await Cluster.up({ set: { "election-ms": 1000 } }), applications[name]);
+  const run = new Run(await Cluster.up({ set: { "election-timeout-ms": 1000 } }), applications[name]);
   const checks = await run.work().finally(() => run.end());
   const broken = Object.keys(checks).filter((check) => !checks[check]);
   if (broken.length > 0) console.log(`${run.errors}\nFAIL ${name}: it is not true that ${broken.join("; ")}`);

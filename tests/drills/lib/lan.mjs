@@ -51,16 +51,16 @@ export class Lan {
     const bin = mkdtempSync(join(tmpdir(), "holdfast-lan-"));
     process.on("exit", () => rmSync(bin, { recursive: true }));
     const starts = IDS.map((id) => `*/node${id}/*) exec ${this.#inside(id)} "${resolve(program("server", "holdfastd"))}" "$@" ;;`);
-    const doors = "# local-cluster looks in here for the doors: amqp-tls-listen pull-tls-listen";
+    const doors = "# local-cluster looks in here for the doors: amqp-tls-listen sqs-tls-listen";
     writeFileSync(join(bin, "holdfastd"), ["#!/bin/sh", doors, "case $2 in", ...starts, "esac\n"].join("\n"), { mode: 0o755 });
     symlinkSync(resolve(program("ctl", "holdfastctl")), join(bin, "holdfastctl"));
-    const ports = { "cluster-listen": 7000, "client-listen": 9443, "amqp-tls-listen": 5671, "pull-tls-listen": 9444 };
+    const ports = { "cluster-listen": 7000, "websocket-listen": 9443, "amqp-tls-listen": 5671, "sqs-tls-listen": 9444 };
     const addresses = Object.fromEntries(Object.entries(ports).map(([key, port]) => [key, `${hostOf("{id}")}:${port}`]));
     process.env.HOLDFAST_BIN = bin; // also for a node that is started again
     const cluster = await Cluster.up({ set: { "initial-cluster": IDS.map((id) => `${id}=${hostOf(id)}:7000`).join(), ...addresses, ...set } });
     for (const node of cluster.info.nodes) {
       const host = hostOf(node.id);
-      Object.assign(node, { host, url: `wss://${host}:9443/`, amqps: `amqps://${host}:5671`, pulls: `https://${host}:9444` });
+      Object.assign(node, { host, url: `wss://${host}:9443/`, amqps: `amqps://${host}:5671`, sqs_tls: `https://${host}:9444` });
     }
     return cluster;
   }

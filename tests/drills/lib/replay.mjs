@@ -14,7 +14,7 @@ if (!/^\d+$/.test(process.argv[2]) || PAST < 20 * RATE) {
 }
 needRoom(1.5 * PAST, SIZE);
 
-const cluster = await Cluster.up({ set: { "election-ms": 10000 } }); // the past has no dedupids: its leader has to stay
+const cluster = await Cluster.up({ set: { "election-timeout-ms": 10000 } }); // the past has no dedupids: its leader has to stay
 const stories = new Stories(cluster, SIZE);
 const say = (text) => console.log(`${process.uptime().toFixed(0).padStart(5)} s  ${text}`);
 const results = [];
@@ -41,8 +41,8 @@ async function drill() {
 
   stories.create("subscription", "cms", "--topic", "news");
   // The rate keeps a short run from ending before its leaders do.
-  const { run } = stories.replay("cms", "--rate", String(Math.min(PAST / 8, 1000000)));
-  const show = () => until(() => cluster.ctl(1, "run", "show", run));
+  const { task: run } = stories.replay("cms", "--rate", String(Math.min(PAST / 8, 1000000)));
+  const show = () => until(() => cluster.ctl(1, "task", "show", run));
   const present = stories.publisher("news", PAST, Number.MAX_SAFE_INTEGER, RATE);
   const cms = stories.consumer("cms", PAST);
   for (const share of [0.2, 0.5]) {

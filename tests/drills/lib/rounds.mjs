@@ -9,10 +9,10 @@ import { Over, server, sleep, tracer, until } from "./victim.mjs";
 // bytes). Few and large ones make few system calls, and being removed one by one they make a small image.
 const LARGE = "x".repeat(5800000);
 const MEDIUM = "x".repeat(600000);
-export const SET = { "snapshot-min-bytes": 18300000, "max-ws-msg-len": 6 << 20, "election-ms": 400, "heartbeat-ms": 50 };
+export const SET = { "snapshot-min-bytes": 18300000, "max-ws-msg-len": 6 << 20, "election-timeout-ms": 400, "heartbeat-interval-ms": 50 };
 const SMALL = "s".repeat(100);
 const SEGMENTS_MOST = 7;
-const DAMAGE = /event=(disk\.damaged|disk\.refused|disk\.not_set_aside|log\.conflict|log\.refused|node\.fatal)\b.*/g;
+const DAMAGE = /event=(disk\.damaged|disk\.refused|disk\.quarantine_failed|raft\.conflict|raft\.refused|node\.fatal)\b.*/g;
 
 /** What was confirmed as stored, and what as gone. What is in neither may be there or not. */
 export class Ledger {
@@ -239,7 +239,7 @@ async function sameDigests(w) {
 /** Asides: one after damage, else none. They go, so that more can be made. */
 function checkAsides(w, isExpected) {
   const names = w.asides();
-  const wrong = names.length === (isExpected ? 1 : 0) && !names.includes("aside") ? [] : [`aside: ${names.join(" ") || "none"}`];
+  const wrong = names.length === (isExpected ? 1 : 0) && !names.includes("quarantine") ? [] : [`aside: ${names.join(" ") || "none"}`];
   for (const name of names) rmSync(join(w.data, name), { recursive: true });
   return wrong;
 }
@@ -252,7 +252,7 @@ export async function check(w, round, ledger, acknowledged) {
     const s = await w.whole(child);
     const errors = [...w.logText().matchAll(DAMAGE)].map((m) => m[0]).filter((line) => !round.isAside || !line.startsWith("event=disk.damaged"));
     wrong.push(...errors);
-    if (seen?.torn_tail && !w.logText().includes("event=log.tail_cut")) wrong.push("the tail was cut in silence");
+    if (seen?.torn_tail && !w.logText().includes("event=raft.tail_truncated")) wrong.push("the tail was cut in silence");
     if (seen && s.last_index < last) wrong.push(`the log ended at ${last}, now at ${s.last_index}`);
     wrong.push(...(await ledger.settle(w)));
     await fill(w, round.fill ?? 40);
@@ -303,7 +303,7 @@ export function initOnce(w, crash) {
   const calls = w.calls(data);
   const again = spawnSync(init[0], init.slice(1), { encoding: "utf8" });
   const seen = w.examine(data, config);
-  const isGood = seen?.starts && seen.good && (again.status === 0 || /not empty/.test(again.stderr));
+  const isGood = seen?.starts && seen.ok && (again.status === 0 || /not empty/.test(again.stderr));
   const wrong = isGood ? [] : [`made again: ${again.status} ${again.stderr.trim()} ${JSON.stringify(seen)}`];
   rmSync(dir, { recursive: true });
   return { survived: first.status === 0, calls, wrong };

@@ -51,7 +51,7 @@ if (!(CLIENTS >= 24 && ROUNDS >= 1 && chosen.every((name) => name in FAULTS))) {
 }
 
 const lan = await Lan.enter();
-const set = { "election-ms": 1000, "max-tasks": 2 * CLIENTS, "no-reply-timeout-secs": 60, "lease-secs": 5, "saved-session-timeout-secs": CLIENTS > 1000 ? 30 : 10 };
+const set = { "election-timeout-ms": 1000, "max-tasks": 2 * CLIENTS, "no-reply-timeout-secs": 60, "lease-secs": 5, "saved-session-timeout-secs": CLIENTS > 1000 ? 30 : 10 };
 const cluster = await (lan ? lan.up(set) : Cluster.up({ set }));
 process.on("exit", () => {
   for (const id of ["1", "2", "3"]) cluster.run("kill", id); // else they would take their time over the clients

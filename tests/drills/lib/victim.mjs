@@ -161,7 +161,7 @@ export class World {
     return until(async () => {
       mark ||= (await this.leader())?.commit_index ?? 0;
       const s = mark && (await this.status());
-      return s && s.gate === "open" && !s.rejoining && s.leader && s.applied_index >= mark && s;
+      return s && s.recovering === false && !s.rejoining && s.leader && s.applied_index >= mark && s;
     }, "the victim is whole", child);
   }
 
@@ -217,7 +217,7 @@ export class World {
   }
 
   asides() {
-    return readdirSync(this.data).filter((name) => name.startsWith("aside"));
+    return readdirSync(this.data).filter((name) => name.startsWith("quarantine"));
   }
 
   /** One bit of the first record of the newest segment that has any. */

@@ -79,7 +79,7 @@ export class Nodes {
 
   /** Starts a new cluster that takes a snapshot after a random, small amount of log. */
   static async start(random, count, log) {
-    const set = { "election-ms": 1000, "drain-secs": 0, "snapshot-min-bytes": random.pick([4096, 65536, 1 << 20]), "auto-create": random.pick(["yes", "no", "no"]) };
+    const set = { "election-timeout-ms": 1000, "drain-secs": 0, "snapshot-min-bytes": random.pick([4096, 65536, 1 << 20]), "auto-create": random.pick(["yes", "no", "no"]) };
     return new Nodes(await Cluster.up({ nodes: count, set }), log);
   }
 

@@ -123,7 +123,7 @@ class Fuzzer {
   async #actions() {
     const { nodes, pools } = this;
     const monitor = (random) => {
-      const url = nodes.pick(random).http + random.pick(["/metrics", "/readyz", "/healthz"]);
+      const url = nodes.pick(random).metrics + random.pick(["/metrics", "/readyz", "/healthz"]);
       this.log(`GET ${url}`);
       return get(url, { timeout: HANG_MS }).then(({ status }) => status === 200, () => false);
     };

@@ -15,7 +15,7 @@ async function send(fuzzer, random, protocol, queue, description, sign) {
   const { nodes, pools } = fuzzer;
   const [node, key] = [nodes.pick(random), fuzzer.accessKey(random)];
   fuzzer.log(`node ${node.id}, key ${key.id}: ${protocol} ${description}`);
-  const { status, text } = await HttpConnection.once(node.pull, sign(key)).catch(() => ({ status: 0, text: "" }));
+  const { status, text } = await HttpConnection.once(node.sqs, sign(key)).catch(() => ({ status: 0, text: "" }));
   const values = (name) => [...elements(text, name), ...[...text.matchAll(new RegExp(`"${name}":"([^"]*)"`, "g"))].map((match) => match[1])];
   for (const handle of values("ReceiptHandle")) pools.add(`${protocol} handle ${queue}`, handle);
   for (const handle of values("TaskHandle")) pools.add("task handle", handle);

@@ -143,7 +143,7 @@ START_TEST(a_line_that_is_too_long_is_cut)
     log_event(LOG_INFO, "a.b", "x=%s", text);
     const char *line = logged();
     ck_assert_uint_le(strlen(line), 4096);
-    check_matches(line, " x=\"x+\\.\\.\\.\" cut=true\n$");
+    check_matches(line, " x=\"x+\\.\\.\\.\" truncated=true\n$");
     log_set_format(LOG_JSON);
     log_event(LOG_INFO, "a.b", "x=%s", text);
     line = logged();
@@ -259,11 +259,11 @@ START_TEST(a_flood_leaves_one_line_and_its_count)
         log_limited(LOG_WARN, "peer.lost", "peer=%d", 7);
     check_matches(logged(), TIME_PATTERN "level=warn node=7 event=peer.lost peer=7\n$");
     log_limited(LOG_WARN, "peer.lost", "peer=%d", 8);
-    check_matches(logged(), "event=peer.lost left_out=999 peer=8\n$");
+    check_matches(logged(), "event=peer.lost suppressed=999 peer=8\n$");
     log_set_format(LOG_JSON);
     log_limited(LOG_WARN, "peer.lost", "peer=%d", 8);
     log_limited(LOG_WARN, "peer.lost", "");
-    check_matches(logged(), "\"event\":\"peer.lost\",\"left_out\":1\\}\n$");
+    check_matches(logged(), "\"event\":\"peer.lost\",\"suppressed\":1\\}\n$");
 }
 END_TEST
 

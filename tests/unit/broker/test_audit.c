@@ -171,9 +171,9 @@ START_TEST(A1_a_run_ends_in_the_name_of_who_started_or_cancelled_it)
     fail_over(&w);
     pass(&w, 1);
     const char *text = audit(&w, &OPERATOR);
-    expect(text, 2, "run.start");
-    expect(text, 1, "'run.end','name':'demo','topic':'news','by':'key','who':'ann'");
-    expect(text, 1, "'run.end','name':'demo','topic':'news','by':'key','who':'cy'");
+    expect(text, 2, "task.start");
+    expect(text, 1, "'task.end','name':'demo','topic':'news','by':'key','who':'ann'");
+    expect(text, 1, "'task.end','name':'demo','topic':'news','by':'key','who':'cy'");
     expect(text, 1, "'kind':'redrive','state':'finished','moved':1");
     expect(text, 2, "'from_ms':1796083200000,'to_ms':");
     expect(text, 0, "a body");
@@ -189,7 +189,7 @@ START_TEST(A1_a_run_has_an_end_also_when_its_subscription_is_deleted)
     start(&w, "demo", RUN_REPLAY);
     start(&w, "demo.dlq", RUN_MOVE);
     ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("demo"), &batch), ST_OK);
-    expect(audit(&w, &OPERATOR), 2, "'run.end','name':'demo'");
+    expect(audit(&w, &OPERATOR), 2, "'task.end','name':'demo'");
     calls_end(&w);
 }
 END_TEST
@@ -358,7 +358,7 @@ START_TEST(N1_a_shed_archive_and_what_a_subscription_missed_by_it_are_told)
     expect(notices(&w), 1, "{'count':2,'total':2}");
     fail_over(&w);
     pass(&w, 600000);
-    expect(notices(&w), 1, "'archive.shed','name':'news'");
+    expect(notices(&w), 1, "'archive.trimmed','name':'news'");
     expect(notices(&w), 1, "'subscription.missed','name':'demo'");
     calls_end(&w);
 }

@@ -15,10 +15,10 @@ static const char GOOD[] = "node-id = 2\n"
                            "initial-cluster = 1=a:1,2=b:2\n"
                            "initial-cluster = 3=c:3\n"
                            "data-dir = /var/lib/holdfast\n"
-                           "client-listen = 127.0.0.1:443,[::1]:443\n"
+                           "websocket-listen = 127.0.0.1:443,[::1]:443\n"
                            "cluster-listen = b:2\n"
-                           "client-cert = c.pem\n"
-                           "client-key = c.key\n"
+                           "tls-cert = c.pem\n"
+                           "tls-key = c.key\n"
                            "cluster-ca = ca.pem\n"
                            "cluster-cert = n.pem\n"
                            "cluster-key = n.key\n";
@@ -51,13 +51,13 @@ START_TEST(a_good_config_is_read_with_its_defaults)
     ck_assert_uint_eq(c->node_id, 2);
     ck_assert_uint_eq(c->initial_cluster.count, 3);
     ck_assert_str_eq(c->initial_cluster.members[2].address, "c:3");
-    ck_assert_uint_eq(c->client_listen.count, 2);
-    ck_assert_str_eq(c->client_listen.addresses[1], "[::1]:443");
+    ck_assert_uint_eq(c->websocket_listen.count, 2);
+    ck_assert_str_eq(c->websocket_listen.addresses[1], "[::1]:443");
     ck_assert_str_eq(c->control_socket, "/var/lib/holdfast/control.sock");
     ck_assert_uint_eq(c->election_ms, 1000);
     ck_assert_int_eq(c->log_level, LOG_INFO);
     ck_assert_int_eq(c->log_format, LOG_LOGFMT);
-    ck_assert_ptr_null(c->http_listen);
+    ck_assert_ptr_null(c->metrics_listen);
     config_free(c);
 }
 END_TEST
@@ -65,9 +65,9 @@ END_TEST
 START_TEST(an_address_that_is_none_is_refused_by_name)
 {
     static const char *const lines[] = {
-        "http-listen = 123456",           "http-listen = 99999",
-        "http-listen = nonsense",         "http-listen = 127.0.0.1:9463x",
-        "client-listen = 127.0.0.1:443x", "initial-cluster = 4=d:99999"};
+        "metrics-listen = 123456",           "metrics-listen = 99999",
+        "metrics-listen = nonsense",         "metrics-listen = 127.0.0.1:9463x",
+        "websocket-listen = 127.0.0.1:443x", "initial-cluster = 4=d:99999"};
     for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
         char text[2048];
         char error[256] = "";
@@ -94,7 +94,7 @@ START_TEST(a_port_alone_for_http_is_one_of_loopback)
         snprintf(text, sizeof text, "%shttp-listen = %s\nlog-format = json\n", GOOD,
                  values[i][0]);
         ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_OK);
-        ck_assert_str_eq(c->http_listen, values[i][1]);
+        ck_assert_str_eq(c->metrics_listen, values[i][1]);
         ck_assert_int_eq(c->log_format, LOG_JSON);
         config_free(c);
     }
@@ -104,7 +104,7 @@ END_TEST
 START_TEST(blanks_around_the_items_of_a_list_do_not_count)
 {
     static const char LISTS[] = "initial-cluster = 4= d:4 ,\t5=e:5\t, 6=f:6\n"
-                                "client-listen = 10.0.0.1:1 , 10.0.0.2:2\t,h:3\n";
+                                "websocket-listen = 10.0.0.1:1 , 10.0.0.2:2\t,h:3\n";
     char text[2048];
     char error[256] = "";
     struct config *c = NULL;
@@ -113,9 +113,9 @@ START_TEST(blanks_around_the_items_of_a_list_do_not_count)
     ck_assert_uint_eq(c->initial_cluster.count, 6);
     ck_assert_str_eq(c->initial_cluster.members[3].address, "d:4");
     ck_assert_str_eq(c->initial_cluster.members[4].address, "e:5");
-    ck_assert_uint_eq(c->client_listen.count, 5);
-    ck_assert_str_eq(c->client_listen.addresses[2], "10.0.0.1:1");
-    ck_assert_str_eq(c->client_listen.addresses[3], "10.0.0.2:2");
+    ck_assert_uint_eq(c->websocket_listen.count, 5);
+    ck_assert_str_eq(c->websocket_listen.addresses[2], "10.0.0.1:1");
+    ck_assert_str_eq(c->websocket_listen.addresses[3], "10.0.0.2:2");
     config_free(c);
 }
 END_TEST
@@ -126,18 +126,18 @@ START_TEST(without_tls_this_machine_alone_is_served_unless_all_may_be)
     char error[256] = "";
     struct config *c = NULL;
     ck_assert_int_eq(read_text(GOOD, error, sizeof error, &c), ST_OK);
-    ck_assert_uint_eq(c->pull_listen.count + c->pull_tls_listen.count, 0);
+    ck_assert_uint_eq(c->sqs_listen.count + c->sqs_tls_listen.count, 0);
     config_free(c);
     snprintf(text, sizeof text,
              "%spull-listen = 127.0.0.1:1,[::1]:1\npull-tls-listen = 0.0.0.0:2\n",
              GOOD);
     ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_OK);
-    ck_assert_uint_eq(c->pull_listen.count, 2);
-    ck_assert_str_eq(c->pull_tls_listen.addresses[0], "0.0.0.0:2");
+    ck_assert_uint_eq(c->sqs_listen.count, 2);
+    ck_assert_str_eq(c->sqs_tls_listen.addresses[0], "0.0.0.0:2");
     config_free(c);
     snprintf(text, sizeof text, "%spull-listen = 0.0.0.0:1\nallow-plain = yes\n", GOOD);
     ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_OK);
-    ck_assert_str_eq(c->pull_listen.addresses[0], "0.0.0.0:1");
+    ck_assert_str_eq(c->sqs_listen.addresses[0], "0.0.0.0:1");
     config_free(c);
 }
 END_TEST
@@ -164,20 +164,22 @@ static const struct {
 } BAD[] = {
     {"max-mesages = 5", ":13: unknown key 'max-mesages'"},
     {"node-id = 3", ":13: node-id stands twice"},
-    {"election-ms = fast", ":13: election-ms: bad value 'fast'"},
-    {"election-ms = 1", ":13: election-ms: bad value '1': a whole number from 100 to"},
-    {"election-ms = -1", ":13: election-ms: bad value '-1'"},
-    {"election-ms = 99999999999999999999", ":13: election-ms: bad value"},
+    {"election-timeout-ms = fast", ":13: election-timeout-ms: bad value 'fast'"},
+    {"election-timeout-ms = 1",
+     ":13: election-timeout-ms: bad value '1': a whole number from 100 to"},
+    {"election-timeout-ms = -1", ":13: election-timeout-ms: bad value '-1'"},
+    {"election-timeout-ms = 99999999999999999999",
+     ":13: election-timeout-ms: bad value"},
     {"initial-cluster = 1=d:4", ":13: initial-cluster: bad value"},
     {"initial-cluster = x=d:4", ":13: initial-cluster: bad value"},
     {"initial-cluster = 4=d", ":13: initial-cluster: bad value"},
-    {"client-listen = 443", ":13: client-listen: bad value"},
-    {"pull-listen = 9503", ":13: pull-listen: bad value"},
-    {"pull-listen = 127.0.0.1:1,0.0.0.0:1", "pull-listen: 0.0.0.0:1: without TLS"},
-    {"pull-listen = [::]:1", "pull-listen: [::]:1: without TLS"},
-    {"pull-listen = localhost:1", "pull-listen: localhost:1: without TLS"},
-    {"allow-plain = 1", ":13: allow-plain: bad value '1': yes or no is wanted"},
-    {"pull-cors-origin = https://a b", "pull-cors-origin: bad value 'https://a b'"},
+    {"websocket-listen = 443", ":13: websocket-listen: bad value"},
+    {"sqs-listen = 9503", ":13: sqs-listen: bad value"},
+    {"sqs-listen = 127.0.0.1:1,0.0.0.0:1", "sqs-listen: 0.0.0.0:1: without TLS"},
+    {"sqs-listen = [::]:1", "sqs-listen: [::]:1: without TLS"},
+    {"sqs-listen = localhost:1", "sqs-listen: localhost:1: without TLS"},
+    {"allow-plaintext = 1", ":13: allow-plaintext: bad value '1': yes or no is wanted"},
+    {"sqs-cors-origin = https://a b", "sqs-cors-origin: bad value 'https://a b'"},
     {"default-queue = My queue", ":13: default-queue: bad value 'My queue'"},
     {"default-queue = a.b", ":13: default-queue: bad value 'a.b'"},
     {"log-level = loud", ":13: log-level: bad value 'loud'"},
@@ -190,7 +192,7 @@ static const struct {
     {"nonsense", ":13: 'key = value' is wanted"},
     {"nonsense\nmax-mesages = 5", ":13: 'key = value' is wanted"},
     {"max-mesages = 5\nnonsense", ":13: unknown key 'max-mesages'"},
-    {"heartbeat-ms = 500", "three times heartbeat-ms"},
+    {"heartbeat-interval-ms = 500", "three times heartbeat-interval-ms"},
 };
 
 START_TEST(a_mistake_names_file_and_line)

@@ -74,7 +74,7 @@ static const struct {
      "wrong missed: Has missed 3 messages of its topic so far."},
     {{.missed = 3, .missed_ms = NOW - HOUR_MS}, ""},
     {{.run_failed_ms = NOW, .run_moved = 2, .run_failure = FAILURE_TARGET_FULL},
-     "warn run-failed: Its last run failed after 2 messages."},
+     "warn task-failed: Its last run failed after 2 messages."},
     {{.run_failed_ms = NOW - HOUR_MS}, ""},
 };
 
@@ -119,7 +119,7 @@ static const struct {
      "wrong memory: Nearly all of its 16 GiB of memory are in use."},
     {HEALTH([HEALTH_CLIENT_CERTIFICATE_MS] = NOW + 14 * DAY), ""},
     {HEALTH([HEALTH_CLIENT_CERTIFICATE_MS] = NOW + 13 * DAY),
-     "warn certificate: The certificate in client-cert expires in 13 days."},
+     "warn certificate: The certificate in tls-cert expires in 13 days."},
     {HEALTH([HEALTH_CLIENT_CERTIFICATE_MS] = NOW + 99 * DAY,
             [HEALTH_CLUSTER_CERTIFICATE_MS] = NOW - DAY),
      "wrong certificate: The certificate in cluster-cert expired 24 hours ago."},

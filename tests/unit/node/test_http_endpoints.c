@@ -42,7 +42,7 @@ set_up(void)
 {
     memset(&node, 0, sizeof node);
     choose_port();
-    config.http_listen = address;
+    config.metrics_listen = address;
     node.config = &config;
     ck_assert_int_eq(uv_loop_init(&node.loop), 0);
     ck_assert_int_eq(uv_async_init(&node.loop, &node.bell, bell_cb), 0);
@@ -122,7 +122,7 @@ END_TEST
 START_TEST(without_an_address_there_is_nothing)
 {
     struct pages *none = NULL;
-    config.http_listen = NULL;
+    config.metrics_listen = NULL;
     ck_assert_int_eq(pages_open(&node, &none), ST_OK);
     ck_assert_ptr_null(none);
     pages_turn(none, 1);

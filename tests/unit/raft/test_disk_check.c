@@ -107,7 +107,7 @@ mend(struct diskrig *rig, const struct disk_mend *m)
     char file[64];
     struct disk_options o = options_of(rig);
     ck_assert_int_eq(disk_mend_do(&o, m, name, &rig->error), ST_OK);
-    ck_assert_int_eq(strncmp(name, "aside-2", 7), 0);
+    ck_assert_int_eq(strncmp(name, "quarantine-2", 12), 0);
     for (int i = 0; i < 2; i++) /* all that was there, byte for byte */
         for (unsigned n = 0; diskrig_name(&g, i == 0 ? "log" : "snapshots", n, file);
              n++) {

@@ -128,7 +128,7 @@ check_aside(struct diskrig *rig, struct diskrig *old, const char *name)
         }
     }
     size_t size;
-    snprintf(path, sizeof path, "%.39s/why", name);
+    snprintf(path, sizeof path, "%.39s/reason", name);
     char *why = (char *)diskrig_read(rig, path, &size);
     ck_assert_ptr_nonnull(memmem(why, size, "damaged record", 14));
     mem_free(why);
@@ -140,7 +140,7 @@ static void
 find_aside(struct diskrig *rig, char out[64])
 {
     for (unsigned n = 0; diskrig_name(rig, ".", n, out); n++)
-        if (strncmp(out, "./aside-", 8) == 0)
+        if (strncmp(out, "./quarantine-", 13) == 0)
             return;
     ck_abort_msg("nothing was set aside");
 }
@@ -172,7 +172,7 @@ START_TEST(a_log_set_aside_is_whole_and_the_node_is_blank_with_its_term)
     fill();
     copy_begin();
     ck_assert_int_eq(set_aside(&g, name), ST_OK);
-    ck_assert_int_eq(strncmp(name, "aside-2", 7), 0);
+    ck_assert_int_eq(strncmp(name, "quarantine-2", 12), 0);
     check_aside(&g, &copy, name);
     check_blank(&g);
     diskrig_fini(&copy);
@@ -347,7 +347,7 @@ survives(int call, bool after, int second)
     find_aside(&copy, name);
     if (is_begun) /* else the start has tidied up the segments */
         check_aside(&copy, &g, name);
-    ck_assert(!diskrig_exists(&copy, "aside"));
+    ck_assert(!diskrig_exists(&copy, "quarantine"));
     diskrig_fini(&copy);
     return has_ended;
 }
@@ -391,11 +391,11 @@ START_TEST(as_many_as_may_be_kept_are_named_and_no_more_is_made)
 {
     char name[DISK_ASIDE_NAME_BYTES];
     fill();
-    make_asides(&g, DISK_ASIDES_MAX, "aside-2001010%dT000000Z");
+    make_asides(&g, DISK_ASIDES_MAX, "quarantine-2001010%dT000000Z");
     ck_assert_int_eq(set_aside(&g, name), ST_RANGE);
-    ck_assert_ptr_nonnull(strstr(g.error.text, "aside-20010101T000000Z"));
-    ck_assert_ptr_nonnull(strstr(g.error.text, "aside-20010108T000000Z"));
-    ck_assert(!diskrig_exists(&g, "aside"));
+    ck_assert_ptr_nonnull(strstr(g.error.text, "quarantine-20010101T000000Z"));
+    ck_assert_ptr_nonnull(strstr(g.error.text, "quarantine-20010108T000000Z"));
+    ck_assert(!diskrig_exists(&g, "quarantine"));
     ck_assert_int_eq(diskrig_open_disk(&g), ST_OK);
     ck_assert(!disk_is_rejoining(g.disk));
 }
@@ -405,7 +405,7 @@ START_TEST(within_an_hour_only_so_many_are_made)
 {
     char name[DISK_ASIDE_NAME_BYTES];
     fill();
-    make_asides(&g, 4, "aside-2001010%dT000000Z");
+    make_asides(&g, 4, "quarantine-2001010%dT000000Z");
     for (int i = 0; i < DISK_ASIDES_PER_HOUR; i++) {
         ck_assert_int_eq(set_aside(&g, name), ST_OK);
         check_blank(&g);
@@ -424,12 +424,12 @@ START_TEST(a_directory_in_use_or_of_another_node_is_not_touched)
     ck_assert_int_eq(set_aside(&g, name), ST_EXISTS);
     diskrig_close(&g, true);
     ck_assert_int_eq(disk_set_aside(&options, "why", name, &g.error), ST_DENIED);
-    ck_assert(!diskrig_exists(&g, "aside"));
+    ck_assert(!diskrig_exists(&g, "quarantine"));
     diskrig_write(&g, "meta-1", "x", 1);
     diskrig_write(&g, "meta-2", "y", 1);
     ck_assert_int_eq(set_aside(&g, name), ST_CORRUPT);
     ck_assert(g.error.is_final);
-    ck_assert(!diskrig_exists(&g, "aside"));
+    ck_assert(!diskrig_exists(&g, "quarantine"));
 }
 END_TEST
 
@@ -437,7 +437,7 @@ Suite *
 suite_disk_aside(void)
 {
     Suite *s = suite_create("disk_aside");
-    TCase *t = tcase_create("aside");
+    TCase *t = tcase_create("quarantine");
     tcase_set_timeout(t, 300);
     tcase_add_checked_fixture(t, setup, teardown);
     tcase_add_test(t, a_log_set_aside_is_whole_and_the_node_is_blank_with_its_term);

@@ -68,7 +68,7 @@ event_cb(void *ctx, const char *event, const char *fields)
 {
     struct one *n = ctx;
     (void)fields;
-    n->differences += strcmp(event, "chain.differs") == 0;
+    n->differences += strcmp(event, "state.hash_mismatch") == 0;
 }
 
 void

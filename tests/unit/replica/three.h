@@ -23,7 +23,7 @@ struct one {
     bool may_fail;   /* a fatal error stops the node and not the test */
     bool has_failed; /* it takes part in nothing any more */
     enum status why;
-    unsigned differences; /* events chain.differs */
+    unsigned differences; /* events state.hash_mismatch */
 };
 
 struct sent {

@@ -125,7 +125,8 @@ START_TEST(damage_of_one_of_three_is_set_aside_with_one_line)
     make(3);
     ck_assert_int_eq(rejoin_try(&config, &trouble), ST_OK);
     said((const char *const[]){"level=error", "event=disk.damaged", "file=log/1.seg",
-                               "offset=64", "aside=aside-2", "rejoining", NULL});
+                               "offset=64", "quarantine_dir=quarantine-2", "rejoining",
+                               NULL});
     ck_assert(is_rejoining());
     end();
 }
@@ -138,8 +139,8 @@ START_TEST(a_conflict_of_one_of_three_is_too)
     (void)snprintf(trouble.error.text, sizeof trouble.error.text,
                    "a committed entry conflicts with the leader's log");
     ck_assert_int_eq(rejoin_try(&config, &trouble), ST_OK);
-    said((const char *const[]){"event=log.conflict", "a committed entry conflicts",
-                               "aside=aside-2", "rejoining", NULL});
+    said((const char *const[]){"event=raft.conflict", "a committed entry conflicts",
+                               "quarantine_dir=quarantine-2", "rejoining", NULL});
     ck_assert(is_rejoining());
     end();
 }
@@ -154,7 +155,8 @@ START_TEST(a_lone_node_refuses_with_the_commands_to_run)
                    "run: holdfastctl data check %s, then: holdfastctl data repair %s "
                    "--config /etc/holdfast.conf",
                    config.data_dir, config.data_dir);
-    said((const char *const[]){"event=disk.damaged", "aside=none", command, NULL});
+    said((const char *const[]){"event=disk.damaged", "quarantine_dir=none", command,
+                               NULL});
     ck_assert(!is_rejoining());
     end();
 }

@@ -289,7 +289,7 @@ START_TEST(a_story_has_a_line_for_each_event)
                    {0, 4, "held", ""}},
     };
     ck_assert_str_eq(format(r),
-                     "{\"status\":\"Success.\",\"id\":\"" ID "\",\"place\":\"held\","
+                     "{\"status\":\"Success.\",\"id\":\"" ID "\",\"state\":\"held\","
                      "\"deliveries\":2,\"dropped\":1,\"csv\":\"1794182400123,received,,"
                      "\\n1794182401000,returned,timeout,3\\n,held,,4\\n\"}");
 }

@@ -435,17 +435,17 @@ START_TEST(a_purge_says_of_what)
         [BULK_WAITING] = "waiting", [BULK_ALL] = "all", [BULK_DLQ] = "dlq"};
     for (size_t i = 0; i < COUNT_OF(places); i++) {
         struct request *r = command(
-            fill("{\"cmd\":\"purge\",\"place\":\"%s\",\"count\":5}", places[i]));
+            fill("{\"cmd\":\"purge\",\"state\":\"%s\",\"count\":5}", places[i]));
         ck_assert(r->code == 0 && r->admin->bulk.place == (enum bulk_place)i);
         parse_free(r);
     }
     static const struct code_case bad[] = {
         {"{\"cmd\":\"purge\",\"count\":1}", "417"},
-        {"{\"cmd\":\"purge\",\"place\":\"DLQ\",\"count\":1}", "417"},
-        {"{\"cmd\":\"purge\",\"place\":true}", "412"},
-        {"{\"cmd\":\"purge\",\"place\":\"dlq\"}", "412"},
-        {"{\"cmd\":\"purge\",\"place\":\"all\",\"count\":1,\"older\":5}", "418"},
-        {"{\"cmd\":\"purge\",\"place\":\"waiting\",\"count\":1,\"reason\":\"nack\"}",
+        {"{\"cmd\":\"purge\",\"state\":\"DLQ\",\"count\":1}", "417"},
+        {"{\"cmd\":\"purge\",\"state\":true}", "412"},
+        {"{\"cmd\":\"purge\",\"state\":\"dlq\"}", "412"},
+        {"{\"cmd\":\"purge\",\"state\":\"all\",\"count\":1,\"older\":5}", "418"},
+        {"{\"cmd\":\"purge\",\"state\":\"waiting\",\"count\":1,\"reason\":\"nack\"}",
          "418"},
     };
     CHECK_CODES(bad, ROLE, TYPE);

@@ -1,0 +1,74 @@
+// Tasks: the retries, moves and replays that the cluster works on by itself.
+import { call, may } from "./api.js";
+import { h } from "./dom.js";
+import { MINUTE, ago, count, now, number, period, sentence } from "./format.js";
+import { button, head, mark, queueLink } from "./parts.js";
+import { action, say } from "./screen.js";
+
+const RECENT = 2 * MINUTE;
+const MOST_LISTED = 200;
+
+/** Dry runs are not among them: they only count. */
+export const TASK_KINDS = { redrive: "Retry", move: "Move", replay: "Replay" };
+
+const isReal = (task) => task.kind in TASK_KINDS;
+const isRunning = (task) => task.state === "running";
+export const isRecent = (task) => isReal(task) && (isRunning(task) || now() - task.ended_ms < RECENT);
+export const isRetrying = (tasks, queue) =>
+  tasks.some((task) => task.queue === queue && ["redrive", "move"].includes(task.kind) && isRunning(task));
+
+function progress({ state, moved, total }) {
+  // The total includes what a filter leaves out.
+  if (state === "running") return h("b", `${number(moved)} of at most ${number(total)}`);
+  const outcome = { finished: "finished with", cancelled: "stopped after", failed: "failed after" }[state];
+  return `${outcome} ${count(moved, "message")}`;
+}
+
+function taskItem(task) {
+  const label = `${TASK_KINDS[task.kind]} in ${task.queue}`;
+  const stop = action(async () => {
+    const { moved } = await call("task/cancel", { id: task.task });
+    say(`Stopped after ${count(moved, "message")}.`);
+  });
+  const notes = [
+    `started ${ago(task.started_ms)}`,
+    task.from_ms && `messages of ${period(task.from_ms, task.to_ms)}`,
+    task.to && `to the queue ${task.to}`,
+    task.rate && `at most ${number(task.rate)} a second`,
+    task.waits_for && `it waits for ${task.waits_for}`,
+    task.failure,
+  ];
+  return h(
+    "li.task",
+    { "data-key": task.task },
+    h(
+      "p",
+      task.failure && [mark("wrong"), " "],
+      `${TASK_KINDS[task.kind]} in `,
+      queueLink(task.queue),
+      ": ",
+      progress(task),
+      h("small", notes.filter(Boolean).map(sentence).join(" ")),
+    ),
+    isRunning(task) && may(task.queue, "manage") && button("Stop", stop, { "aria-label": `Stop: ${label}` }),
+    isRunning(task) && h("progress", { max: Math.max(1, task.total), value: task.moved, "aria-label": label }),
+  );
+}
+
+export const taskList = (tasks) => h("ul", { "data-steady": true }, tasks.map(taskItem));
+
+export function tasksScreen() {
+  function view(answer) {
+    const tasks = answer.tasks.filter(isReal).sort((a, b) => isRunning(b) - isRunning(a) || b.started_ms - a.started_ms);
+    return h(
+      "div.column",
+      head(h("h1", "Tasks")),
+      h(
+        "p.intro",
+        "Replays and large retries go on in the cluster, also when this page is closed. These are the latest.",
+      ),
+      tasks.length > 0 ? taskList(tasks.slice(0, MOST_LISTED)) : h("p.empty", "There has been no task yet."),
+    );
+  }
+  return { title: "Tasks", load: () => call("task/list"), view };
+}
