@@ -19,7 +19,7 @@
 #include <string.h>
 
 static_assert(CLUSTER_FRAME_USER == FRAME_USER_FIRST, "kinds differ");
-static_assert(CLUSTER_FEATURE_BLANK == FRAME_FEATURE_BLANK, "features differ");
+static_assert(CLUSTER_FEATURE_EMPTY == FRAME_FEATURE_EMPTY, "features differ");
 static_assert(CLUSTER_FEATURE_NEW == FRAME_FEATURE_NEW, "features differ");
 static_assert(RLOG_MEMBERS_MAX <= LIMIT_PEERS, "more members than peers");
 
@@ -28,7 +28,7 @@ struct cluster {
     struct cluster_callbacks callbacks;
     struct frame_hello own;
     struct bytes hello; /* own, encoded */
-    struct tls *tls;
+    struct cluster_tls *tls;
     struct listener *listener;
     struct inbound inbound;
     struct rlog_members members;
@@ -36,7 +36,7 @@ struct cluster {
     uint32_t peer_count;
     uv_prepare_t prepare;
     uv_check_t check;
-    struct uses uses;
+    struct refcount refcount;
     bool is_closing;
     void (*closed_cb)(void *ctx);
     void *closed_ctx;
@@ -64,8 +64,8 @@ has_voter(const struct rlog_members *members, uint64_t id)
 static bool
 is_of_another_backup(const struct cluster *c, const struct frame_hello *hello)
 {
-    uint64_t own = c->own.features >> FRAME_FEATURE_ORIGIN_SHIFT;
-    uint64_t other = hello->features >> FRAME_FEATURE_ORIGIN_SHIFT;
+    uint64_t own = c->own.features >> FRAME_FEATURE_BACKUP_ID_SHIFT;
+    uint64_t other = hello->features >> FRAME_FEATURE_BACKUP_ID_SHIFT;
     return own != 0 && other != 0 && own != other;
 }
 
@@ -73,17 +73,17 @@ static void add_peer(struct cluster *c, const struct rlog_member *member);
 
 /* One that knows later members than this node, and is one of them, as it seems. */
 static struct peer *
-take_guest(struct cluster *c, const struct frame_hello *hello)
+take_client(struct cluster *c, const struct frame_hello *hello)
 {
-    struct rlog_member guest = {.id = hello->node};
+    struct rlog_member client = {.id = hello->node};
     if (hello->members_index <= c->own.members_index ||
         hello->cluster_address[0] == '\0' || c->peer_count == LIMIT_PEERS)
         return NULL;
-    memcpy(guest.address, hello->cluster_address, sizeof guest.address);
+    memcpy(client.address, hello->cluster_address, sizeof client.address);
     log_event(LOG_INFO, "peer.provisional",
-              "peer=%" PRIu64 " address=%s members_index=%" PRIu64, guest.id,
-              log_quote(guest.address), hello->members_index);
-    add_peer(c, &guest);
+              "peer=%" PRIu64 " address=%s members_index=%" PRIu64, client.id,
+              log_quote(client.address), hello->members_index);
+    add_peer(c, &client);
     return find_peer(c, hello->node);
 }
 
@@ -97,17 +97,17 @@ on_hello(void *ctx, const struct frame_hello *hello)
         return FRAME_REFUSE_OWN_ID;
     struct peer *p = find_peer(c, hello->node);
     if (p == NULL)
-        p = take_guest(c, hello);
+        p = take_client(c, hello);
     if (p == NULL)
         return FRAME_REFUSE_UNKNOWN;
-    if ((hello->features & FRAME_FEATURE_BLANK) != 0 &&
+    if ((hello->features & FRAME_FEATURE_EMPTY) != 0 &&
         has_voter(&c->members, hello->node))
-        return FRAME_REFUSE_BLANK;
+        return FRAME_REFUSE_EMPTY;
     if (is_of_another_backup(c, hello))
-        return FRAME_REFUSE_ORIGIN;
-    peer_learn(p, hello);
-    if (c->callbacks.met_cb != NULL)
-        c->callbacks.met_cb(c->callbacks.ctx, hello->node);
+        return FRAME_REFUSE_BACKUP_ID;
+    peer_apply_hello(p, hello);
+    if (c->callbacks.hello_cb != NULL)
+        c->callbacks.hello_cb(c->callbacks.ctx, hello->node);
     return FRAME_REFUSE_NONE;
 }
 
@@ -176,7 +176,7 @@ add_peer(struct cluster *c, const struct rlog_member *member)
     struct peer_options options = {
         .loop = c->loop,
         .tls = c->tls,
-        .uses = &c->uses,
+        .refcount = &c->refcount,
         .hello = slice_of(c->hello.data, c->hello.size),
         .callbacks = &peer_callbacks,
         .ctx = c,
@@ -257,7 +257,7 @@ cluster_feature_format_version(uint64_t features)
 void
 cluster_send(struct cluster *c, uint64_t peer, const struct rlog_frame *frame)
 {
-    assert(frame_is_passed_on(frame->kind));
+    assert(frame_is_forwarded(frame->kind));
     struct peer *p = find_peer(c, peer);
     if (p != NULL)
         peer_send(p, frame);
@@ -266,7 +266,7 @@ cluster_send(struct cluster *c, uint64_t peer, const struct rlog_frame *frame)
 void
 cluster_send_user(struct cluster *c, uint64_t peer, uint8_t kind, struct slice body)
 {
-    struct rlog_frame frame = {.kind = kind, .head = body};
+    struct rlog_frame frame = {.kind = kind, .header = body};
     assert(kind >= CLUSTER_FRAME_USER);
     cluster_send(c, peer, &frame);
 }
@@ -295,11 +295,11 @@ on_check(uv_check_t *check)
 enum status
 cluster_reload_certificates(struct cluster *c)
 {
-    char why[TLS_WHY_MAX];
-    enum status status = cluster_tls_reload(c->tls, why);
+    char reason[TLS_REASON_MAX];
+    enum status status = cluster_tls_reload(c->tls, reason);
     if (status != ST_OK)
         log_event(LOG_ERROR, "certificate.refused", "use=cluster reason=%s",
-                  log_quote(why));
+                  log_quote(reason));
     else
         log_event(LOG_INFO, "certificate.loaded", "use=cluster expires_s=%" PRId64,
                   cluster_tls_expires_s(c->tls));
@@ -332,7 +332,7 @@ static void
 on_handle_closed(uv_handle_t *handle)
 {
     struct cluster *c = handle->data;
-    uses_put(&c->uses);
+    refcount_put(&c->refcount);
 }
 
 void
@@ -373,17 +373,17 @@ introduce(struct cluster *c, const struct cluster_options *options)
 static enum status
 open_tls(struct cluster *c, const struct cluster_options *options)
 {
-    char why[TLS_WHY_MAX];
+    char reason[TLS_REASON_MAX];
     struct cluster_tls_options tls = {
         .id = options->id,
         .ca_file = options->ca_file,
         .cert_file = options->cert_file,
         .key_file = options->key_file,
     };
-    enum status status = cluster_tls_open(&tls, why, &c->tls);
+    enum status status = cluster_tls_open(&tls, reason, &c->tls);
     if (status != ST_OK)
         log_event(LOG_ERROR, "certificate.refused", "use=cluster reason=%s",
-                  log_quote(why));
+                  log_quote(reason));
     return status;
 }
 
@@ -392,7 +392,7 @@ open_listener(struct cluster *c, const struct cluster_options *options)
 {
     struct listener_options listener = {
         .loop = c->loop,
-        .uses = &c->uses,
+        .refcount = &c->refcount,
         .address = options->listen_address,
         .accept_cb = on_accept,
         .ctx = c,
@@ -420,7 +420,7 @@ cluster_open(uv_loop_t *loop,
     struct cluster *c = mem_calloc(1, sizeof *c);
     c->loop = loop;
     c->callbacks = *callbacks;
-    c->uses = (struct uses){.none_cb = on_unused, .ctx = c};
+    c->refcount = (struct refcount){.none_cb = on_unused, .ctx = c};
     ignore_sigpipe();
     introduce(c, options);
     enum status status = open_tls(c, options);
@@ -435,7 +435,7 @@ cluster_open(uv_loop_t *loop,
     inbound_init(&c->inbound, &(struct inbound_options){
                                   .loop = loop,
                                   .tls = c->tls,
-                                  .uses = &c->uses,
+                                  .refcount = &c->refcount,
                                   .hello = slice_of(c->hello.data, c->hello.size),
                                   .callbacks = &inbound_callbacks,
                                   .ctx = c,
@@ -443,8 +443,8 @@ cluster_open(uv_loop_t *loop,
     uv_prepare_init(loop, &c->prepare);
     uv_check_init(loop, &c->check);
     c->prepare.data = c->check.data = c;
-    uses_get(&c->uses);
-    uses_get(&c->uses);
+    refcount_get(&c->refcount);
+    refcount_get(&c->refcount);
     uv_prepare_start(&c->prepare, on_prepare);
     uv_check_start(&c->check, on_check);
     cluster_set_members(c, &options->members);

@@ -33,13 +33,13 @@ struct cluster;
 #define CLUSTER_FRAME_USER 64 /* first kind that is the user's */
 
 /* What a node says of itself in its hello. */
-#define CLUSTER_FEATURE_BLANK                   1u /* made to join, and it has nothing yet */
+#define CLUSTER_FEATURE_EMPTY                   1u /* made to join, and it has nothing yet */
 #define CLUSTER_FEATURE_NEW                     2u /* it has only what data init made */
 /* The highest format version that the node supports. */
 #define CLUSTER_FEATURE_FORMAT_VERSION(version) ((uint64_t)(version) << 8)
 /* What its data were restored from: two nodes that say something else do not talk. 0:
  * they were not restored, or it joined later. */
-#define CLUSTER_FEATURE_ORIGIN(origin)          ((uint64_t)(origin) << 32)
+#define CLUSTER_FEATURE_BACKUP_ID(origin)       ((uint64_t)(origin) << 32)
 uint32_t cluster_feature_format_version(uint64_t features);
 
 struct cluster_peer_info {
@@ -57,7 +57,7 @@ struct cluster_callbacks {
     enum status (*frame_cb)(void *ctx, uint64_t peer, uint8_t kind, struct blob *body);
     /* A peer has said who it is (cluster_peer()), before any frame of it. May be NULL.
      */
-    void (*met_cb)(void *ctx, uint64_t peer);
+    void (*hello_cb)(void *ctx, uint64_t peer);
     /* We can send to peer. */
     void (*up_cb)(void *ctx, uint64_t peer);
     /* Once for each up_cb, but not for a peer that cluster_set_members() removed.

@@ -9,14 +9,14 @@
 static const uint8_t hello_magic[4] = {'H', 'F', 'c', 'l'};
 
 bool
-frame_is_passed_on(uint8_t kind)
+frame_is_forwarded(uint8_t kind)
 {
     return (kind >= FRAME_RAFT_FIRST && kind <= FRAME_RAFT_LAST) ||
            kind >= FRAME_USER_FIRST;
 }
 
 uint32_t
-frame_head_begin(uint8_t out[FRAME_HEAD_BYTES], uint8_t kind, uint32_t size)
+frame_header_begin(uint8_t out[FRAME_HEADER_BYTES], uint8_t kind, uint32_t size)
 {
     assert(kind != 0);
     put_u32(out, size);
@@ -26,40 +26,40 @@ frame_head_begin(uint8_t out[FRAME_HEAD_BYTES], uint8_t kind, uint32_t size)
 }
 
 void
-frame_head_end(uint8_t out[FRAME_HEAD_BYTES], uint32_t crc)
+frame_header_end(uint8_t out[FRAME_HEADER_BYTES], uint32_t crc)
 {
     put_u32(out + 8, crc);
 }
 
 enum status
-frame_head_read(const uint8_t in[FRAME_HEAD_BYTES],
-                uint32_t max_bytes,
-                struct frame_head *ret_head)
+frame_header_read(const uint8_t in[FRAME_HEADER_BYTES],
+                  uint32_t max_bytes,
+                  struct frame_header *ret_header)
 {
-    struct frame_head head = {get_u32(in), in[4], get_u32(in + 8)};
-    if (head.kind == 0 || (in[5] | in[6] | in[7]) != 0)
+    struct frame_header header = {get_u32(in), in[4], get_u32(in + 8)};
+    if (header.kind == 0 || (in[5] | in[6] | in[7]) != 0)
         return ST_INVALID;
-    if (head.size > max_bytes)
+    if (header.size > max_bytes)
         return ST_RANGE;
-    *ret_head = head;
+    *ret_header = header;
     return ST_OK;
 }
 
 enum status
-frame_check(const uint8_t head[FRAME_HEAD_BYTES], struct slice body)
+frame_check(const uint8_t header[FRAME_HEADER_BYTES], struct slice body)
 {
-    uint32_t crc = crc32c(0, head, 8);
+    uint32_t crc = crc32c(0, header, 8);
     crc = crc32c(crc, body.data, body.size);
-    return crc == get_u32(head + 8) ? ST_OK : ST_CORRUPT;
+    return crc == get_u32(header + 8) ? ST_OK : ST_CORRUPT;
 }
 
 void
 frame_put(struct bytes *out, uint8_t kind, struct slice body)
 {
-    uint8_t head[FRAME_HEAD_BYTES];
-    uint32_t crc = frame_head_begin(head, kind, (uint32_t)body.size);
-    frame_head_end(head, crc32c(crc, body.data, body.size));
-    bytes_put(out, head, sizeof head);
+    uint8_t header[FRAME_HEADER_BYTES];
+    uint32_t crc = frame_header_begin(header, kind, (uint32_t)body.size);
+    frame_header_end(header, crc32c(crc, body.data, body.size));
+    bytes_put(out, header, sizeof header);
     bytes_put_slice(out, body);
 }
 
@@ -148,7 +148,7 @@ enum frame_refusal
 frame_refusal_read(struct slice body)
 {
     if (body.size != 1 || body.data[0] < FRAME_REFUSE_VERSION ||
-        body.data[0] > FRAME_REFUSE_ORIGIN)
+        body.data[0] > FRAME_REFUSE_BACKUP_ID)
         return FRAME_REFUSE_HELLO;
     return (enum frame_refusal)body.data[0];
 }
@@ -171,10 +171,10 @@ frame_refusal_name(enum frame_refusal refusal)
         return "certificate is of another node";
     case FRAME_REFUSE_HELLO:
         return "malformed hello";
-    case FRAME_REFUSE_BLANK:
+    case FRAME_REFUSE_EMPTY:
         return "a voter without its data: remove it from the cluster, then add it "
                "again";
-    case FRAME_REFUSE_ORIGIN:
+    case FRAME_REFUSE_BACKUP_ID:
         return "restored from another backup: all nodes must be restored from the "
                "same file";
     }

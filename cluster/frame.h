@@ -34,18 +34,18 @@
 
 #include "base/bytes.h"
 
-#define FRAME_HEAD_BYTES      12
+#define FRAME_HEADER_BYTES    12
 #define FRAME_HELLO_BYTES_MAX 1024 /* limit of a body until both hellos are there */
 #define FRAME_VERSION         2    /* ours; 1 was used only before the first release */
 #define FRAME_VERSION_OLDEST  2    /* that we still speak */
 #define FRAME_CLUSTER_ID      16
 #define FRAME_ADDRESS_MAX     128 /* with the final NUL */
 
-#define FRAME_FEATURE_BLANK        1u
-#define FRAME_FEATURE_NEW          2u
-#define FRAME_FEATURE_FORMAT_SHIFT 8
-#define FRAME_FEATURE_FORMAT_MASK  0xffu
-#define FRAME_FEATURE_ORIGIN_SHIFT 32
+#define FRAME_FEATURE_EMPTY           1u
+#define FRAME_FEATURE_NEW             2u
+#define FRAME_FEATURE_FORMAT_SHIFT    8
+#define FRAME_FEATURE_FORMAT_MASK     0xffu
+#define FRAME_FEATURE_BACKUP_ID_SHIFT 32
 
 enum frame_kind {
     FRAME_RAFT_FIRST = 1,
@@ -65,11 +65,11 @@ enum frame_refusal {
     FRAME_REFUSE_UNKNOWN = 4, /* not a member */
     FRAME_REFUSE_NAME = 5,    /* the certificate belongs to another node */
     FRAME_REFUSE_HELLO = 6,   /* malformed */
-    FRAME_REFUSE_BLANK = 7,   /* a voter that has lost its data and does not know it */
-    FRAME_REFUSE_ORIGIN = 8,  /* restored from another backup */
+    FRAME_REFUSE_EMPTY = 7,   /* a voter that has lost its data and does not know it */
+    FRAME_REFUSE_BACKUP_ID = 8, /* restored from another backup */
 };
 
-struct frame_head {
+struct frame_header {
     uint32_t size;
     uint8_t kind;
     uint32_t crc;
@@ -85,20 +85,21 @@ struct frame_hello {
 };
 
 /* True for kinds that are handed on to the frame callback. */
-bool frame_is_passed_on(uint8_t kind);
+bool frame_is_forwarded(uint8_t kind);
 
 /* Writes the head of a body that consists of several parts: begin gives the checksum
  * of the first eight bytes, the caller runs crc32c() over the parts, end stores it. */
-uint32_t frame_head_begin(uint8_t out[FRAME_HEAD_BYTES], uint8_t kind, uint32_t size);
-void frame_head_end(uint8_t out[FRAME_HEAD_BYTES], uint32_t crc);
+uint32_t
+frame_header_begin(uint8_t out[FRAME_HEADER_BYTES], uint8_t kind, uint32_t size);
+void frame_header_end(uint8_t out[FRAME_HEADER_BYTES], uint32_t crc);
 
 /* ST_INVALID: kind 0 or a reserved byte is set. ST_RANGE: the body is above max_bytes.
  */
-enum status frame_head_read(const uint8_t in[FRAME_HEAD_BYTES],
-                            uint32_t max_bytes,
-                            struct frame_head *ret_head) MUST_USE;
+enum status frame_header_read(const uint8_t in[FRAME_HEADER_BYTES],
+                              uint32_t max_bytes,
+                              struct frame_header *ret_header) MUST_USE;
 /* The body against the head that came with it. ST_CORRUPT: the checksum differs. */
-enum status frame_check(const uint8_t head[FRAME_HEAD_BYTES],
+enum status frame_check(const uint8_t header[FRAME_HEADER_BYTES],
                         struct slice body) MUST_USE;
 
 /* Appends a whole frame, head and body. */

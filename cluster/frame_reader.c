@@ -6,17 +6,17 @@
 #include <string.h>
 
 void
-intake_init(struct intake *in, uint32_t max_bytes)
+frame_reader_init(struct frame_reader *in, uint32_t max_bytes)
 {
-    *in = (struct intake){.max_bytes = max_bytes};
+    *in = (struct frame_reader){.max_bytes = max_bytes};
 }
 
 void
-intake_fini(struct intake *in)
+frame_reader_fini(struct frame_reader *in)
 {
     blob_put_secret(in->body);
     in->body = NULL;
-    in->head_size = 0;
+    in->header_size = 0;
 }
 
 /* Moves at most want bytes from the front of bytes to out; how many it were. */
@@ -32,18 +32,18 @@ move(struct slice *bytes, uint8_t *out, uint32_t want)
 }
 
 enum status
-intake_take(struct intake *in, struct slice *bytes)
+frame_reader_feed(struct frame_reader *in, struct slice *bytes)
 {
     if (in->body == NULL) {
-        uint32_t missing = FRAME_HEAD_BYTES - in->head_size;
-        in->head_size += move(bytes, in->head + in->head_size, missing);
-        if (in->head_size < FRAME_HEAD_BYTES)
+        uint32_t missing = FRAME_HEADER_BYTES - in->header_size;
+        in->header_size += move(bytes, in->header + in->header_size, missing);
+        if (in->header_size < FRAME_HEADER_BYTES)
             return ST_OK;
-        struct frame_head head;
-        enum status status = frame_head_read(in->head, in->max_bytes, &head);
+        struct frame_header header;
+        enum status status = frame_header_read(in->header, in->max_bytes, &header);
         if (status != ST_OK)
             return status;
-        in->body = blob_try_new(head.size);
+        in->body = blob_try_new(header.size);
         if (in->body == NULL)
             return ST_NOMEM;
         in->filled = 0;
@@ -53,7 +53,7 @@ intake_take(struct intake *in, struct slice *bytes)
 }
 
 uint8_t *
-intake_room(struct intake *in, size_t *ret_size)
+frame_reader_space(struct frame_reader *in, size_t *ret_size)
 {
     if (in->body == NULL) {
         *ret_size = 0;
@@ -64,23 +64,23 @@ intake_room(struct intake *in, size_t *ret_size)
 }
 
 void
-intake_fill(struct intake *in, size_t count)
+frame_reader_fill(struct frame_reader *in, size_t count)
 {
     assert(in->body != NULL && count <= in->body->size - in->filled);
     in->filled += (uint32_t)count;
 }
 
 enum status
-intake_next(struct intake *in, uint8_t *ret_kind, struct blob **ret_body)
+frame_reader_next(struct frame_reader *in, uint8_t *ret_kind, struct blob **ret_body)
 {
     if (in->body == NULL || in->filled < in->body->size)
         return ST_AGAIN;
-    enum status status = frame_check(in->head, blob_slice(in->body));
+    enum status status = frame_check(in->header, blob_slice(in->body));
     if (status != ST_OK)
         return status;
-    *ret_kind = in->head[4];
+    *ret_kind = in->header[4];
     *ret_body = in->body;
     in->body = NULL;
-    in->head_size = 0;
+    in->header_size = 0;
     return ST_OK;
 }

@@ -13,7 +13,7 @@
 struct inbound_link {
     struct list_node node;
     struct inbound *in;
-    struct link *link;
+    struct peer_link *link;
     uint64_t peer; /* 0 until its hello was accepted */
     char from[64];
 };
@@ -85,7 +85,7 @@ inbound_add(struct inbound *in, int fd, const struct sockaddr_storage *from)
     struct link_options options = {
         .loop = in->o.loop,
         .tls = in->o.tls,
-        .uses = in->o.uses,
+        .refcount = in->o.refcount,
         .hello = in->o.hello,
         .callbacks = &link_callbacks,
         .ctx = il,
@@ -137,10 +137,10 @@ on_closed(void *ctx, const struct link_end *end)
     uint64_t peer = il->peer;
 
     if (peer != 0) {
-        log_limited(end->was_cut ? LOG_INFO : LOG_WARN, "peer.disconnected",
+        log_limited(end->was_reset ? LOG_INFO : LOG_WARN, "peer.disconnected",
                     "peer=%" PRIu64 " from=%s cause=%s", peer, il->from,
                     log_quote(end->text));
-    } else if (end->was_cut) {
+    } else if (end->was_reset) {
         /* A knock, a port scan: nothing was asked of us. */
         log_event(LOG_DEBUG, "peer.closed_before_handshake", "from=%s", il->from);
     } else {

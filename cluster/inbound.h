@@ -21,8 +21,8 @@ struct inbound_callbacks {
 
 struct inbound_options {
     uv_loop_t *loop;
-    const struct tls *tls;
-    struct uses *uses;
+    const struct cluster_tls *tls;
+    struct refcount *refcount;
     struct slice hello;
     const struct inbound_callbacks *callbacks;
     void *ctx;

@@ -13,32 +13,32 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define PULSE_TICK_MS 1000 /* how often pulse_tick() is to be called */
-#define PULSE_CALL_MS 2000
-#define PULSE_DEAD_MS 10000
+#define KEEPALIVE_TICK_MS     1000 /* how often keepalive_tick() is to be called */
+#define KEEPALIVE_INTERVAL_MS 2000
+#define KEEPALIVE_DEAD_MS     10000
 
-enum pulse_verdict {
-    PULSE_FINE,
-    PULSE_CALL, /* send a keepalive now (dialler only) */
-    PULSE_DEAD,
+enum keepalive_verdict {
+    KEEPALIVE_OK,
+    KEEPALIVE_SEND, /* send a keepalive now (dialler only) */
+    KEEPALIVE_DEAD,
 };
 
-struct pulse {
+struct keepalive {
     uint64_t heard_ms;
-    uint64_t called_ms;
+    uint64_t sent_ms;
     uint64_t ticked_ms;
     bool is_dialler;
     bool is_moving; /* set by the owner: something left the queue since the last tick */
 };
 
 /* What the dialler knows of its own bytes: still queued here; in the kernel. */
-struct pulse_backlog {
+struct keepalive_backlog {
     size_t queued_bytes;
     size_t unacknowledged_bytes;
 };
 
-void pulse_init(struct pulse *p, bool is_dialler, uint64_t now_ms);
-enum pulse_verdict
-pulse_tick(struct pulse *p, struct pulse_backlog backlog, uint64_t now_ms);
+void keepalive_init(struct keepalive *p, bool is_dialler, uint64_t now_ms);
+enum keepalive_verdict
+keepalive_tick(struct keepalive *p, struct keepalive_backlog backlog, uint64_t now_ms);
 
 #endif

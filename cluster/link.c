@@ -25,7 +25,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define ANSWERS_BYTES (64u << 10) /* queue of an accepted link: keepalives only */
+#define REPLIES_BYTES (64u << 10) /* queue of an accepted link: keepalives only */
 
 enum link_state {
     LINK_CONNECTING,
@@ -47,7 +47,7 @@ static const bool transitions[LINK_STATES][LINK_STATES] = {
     [LINK_ENDING] = {[LINK_CLOSED] = true},
 };
 
-struct link {
+struct peer_link {
     uv_poll_t poll;
     uv_timer_t timer;
     uv_idle_t more; /* bytes may be left in OpenSSL's buffer */
@@ -60,22 +60,22 @@ struct link {
     bool is_blocked; /* a write, or TLS, waits for the socket to become writable */
     SSL *ssl;
     struct tls_pace pace;
-    struct pump pump;
-    struct intake in;
+    struct tls_io tls_io;
+    struct frame_reader in;
     struct outq out;
-    struct pulse pulse;
+    struct keepalive keepalive;
     struct link_end end;
 };
 
 static void
-set_state(struct link *l, enum link_state state)
+set_state(struct peer_link *l, enum link_state state)
 {
     assert(transitions[l->state][state]);
     l->state = state;
 }
 
 static bool
-is_live(const struct link *l)
+is_live(const struct peer_link *l)
 {
     return l->state < LINK_ENDING;
 }
@@ -83,20 +83,20 @@ is_live(const struct link *l)
 static void
 on_handle_closed(uv_handle_t *handle)
 {
-    struct link *l = handle->data;
-    struct uses *uses = l->o.uses;
+    struct peer_link *l = handle->data;
+    struct refcount *refcount = l->o.refcount;
     if (--l->handles == 0)
         mem_free(l);
-    uses_put(uses);
+    refcount_put(refcount);
 }
 
 void
-link_close(struct link *l)
+link_close(struct peer_link *l)
 {
     if (l == NULL || l->state == LINK_CLOSED)
         return;
     if (l->ssl != NULL && is_live(l))
-        cluster_tls_say_goodbye(l->ssl);
+        cluster_tls_shutdown(l->ssl);
     set_state(l, LINK_CLOSED);
     uv_close((uv_handle_t *)&l->poll, on_handle_closed);
     uv_close((uv_handle_t *)&l->timer, on_handle_closed);
@@ -105,27 +105,27 @@ link_close(struct link *l)
     l->ssl = NULL;
     close(l->fd);
     l->fd = -1;
-    intake_fini(&l->in);
+    frame_reader_fini(&l->in);
     outq_fini(&l->out);
 }
 
 static void
 on_ending(uv_timer_t *timer)
 {
-    struct link *l = timer->data;
+    struct peer_link *l = timer->data;
     link_close(l);
     l->o.callbacks->closed_cb(l->o.ctx, &l->end);
 }
 
 /* The end begins; closed_cb follows from the loop's next turn, at once. */
 static void PRINTF_LIKE(3, 4)
-    finish(struct link *l, enum status why, const char *format, ...)
+    finish(struct peer_link *l, enum status reason, const char *format, ...)
 {
     va_list args;
     if (!is_live(l))
         return;
     set_state(l, LINK_ENDING);
-    l->end.why = why;
+    l->end.status = reason;
     va_start(args, format);
     vsnprintf(l->end.text, sizeof l->end.text, format, args);
     va_end(args);
@@ -135,9 +135,9 @@ static void PRINTF_LIKE(3, 4)
 }
 
 static void
-finish_errno(struct link *l, int error)
+finish_errno(struct peer_link *l, int error)
 {
-    l->end.was_cut = error == ECONNRESET || error == EPIPE || error == 0;
+    l->end.was_reset = error == ECONNRESET || error == EPIPE || error == 0;
     l->end.was_refused = error == ECONNREFUSED;
     finish(l, ST_CLOSED, "%s",
            error == 0 ? "closed by the other side" : strerror(error));
@@ -145,16 +145,16 @@ finish_errno(struct link *l, int error)
 
 /* What a TLS call that did not succeed means for the link. */
 static void
-finish_tls(struct link *l, enum status status)
+finish_tls(struct peer_link *l, enum status status)
 {
-    char why[TLS_WHY_MAX];
+    char reason[TLS_REASON_MAX];
     if (status == ST_CLOSED) {
         /* What killed the socket: the call's errno first, then what is pending. */
         int error = errno == 0 || errno == EAGAIN ? sock_error(l->fd) : errno;
         finish_errno(l, error);
     } else {
-        cluster_tls_why(l->ssl, why);
-        finish(l, status, "%s", why);
+        cluster_tls_error(l->ssl, reason);
+        finish(l, status, "%s", reason);
     }
 }
 
@@ -162,7 +162,7 @@ static void on_poll(uv_poll_t *poll, int status, int events);
 
 /* Tells libuv what to wait for, when it changed. */
 static void
-watch(struct link *l)
+watch(struct peer_link *l)
 {
     if (!is_live(l))
         return;
@@ -178,21 +178,21 @@ watch(struct link *l)
 }
 
 static void
-step_write(struct link *l)
+step_write(struct peer_link *l)
 {
     if (l->state != LINK_HELLO && l->state != LINK_OPEN)
         return;
-    uint64_t sent_before = l->pump.sent_bytes;
-    enum status status = pump_out(&l->pump, l->ssl, &l->out, &l->is_blocked);
-    if (l->pump.sent_bytes != sent_before)
-        l->pulse.is_moving = true;
+    uint64_t sent_before = l->tls_io.sent_bytes;
+    enum status status = tls_io_out(&l->tls_io, l->ssl, &l->out, &l->is_blocked);
+    if (l->tls_io.sent_bytes != sent_before)
+        l->keepalive.is_moving = true;
     if (status != ST_OK && status != ST_AGAIN)
         finish_tls(l, status);
     watch(l);
 }
 
 void
-link_flush(struct link *l)
+link_flush(struct peer_link *l)
 {
     if (l->out.bytes > 0 && !l->is_blocked)
         step_write(l);
@@ -202,24 +202,24 @@ link_flush(struct link *l)
 static void
 on_tick(uv_timer_t *timer)
 {
-    struct link *l = timer->data;
-    struct pulse_backlog backlog = {l->out.bytes, sock_unacknowledged(l->fd)};
+    struct peer_link *l = timer->data;
+    struct keepalive_backlog backlog = {l->out.bytes, sock_unacknowledged(l->fd)};
 
-    switch (pulse_tick(&l->pulse, backlog, uv_now(l->o.loop))) {
-    case PULSE_FINE:
+    switch (keepalive_tick(&l->keepalive, backlog, uv_now(l->o.loop))) {
+    case KEEPALIVE_OK:
         break;
-    case PULSE_CALL:
+    case KEEPALIVE_SEND:
         outq_put_own_frame(&l->out, FRAME_KEEPALIVE, slice_of("", 0));
         link_flush(l);
         break;
-    case PULSE_DEAD:
+    case KEEPALIVE_DEAD:
         finish(l, ST_TIMEOUT, "silent for 10 s");
         break;
     }
 }
 
 static void
-refuse(struct link *l, enum frame_refusal refusal, uint64_t node)
+refuse(struct peer_link *l, enum frame_refusal refusal, uint64_t node)
 {
     uint8_t code = (uint8_t)refusal;
     if (!l->is_dialled) {
@@ -232,7 +232,7 @@ refuse(struct link *l, enum frame_refusal refusal, uint64_t node)
 
 /* The first frame of the other side. */
 static void
-take_hello(struct link *l, uint8_t kind, struct blob *body)
+take_hello(struct peer_link *l, uint8_t kind, struct blob *body)
 {
     struct frame_hello hello = {0};
 
@@ -266,8 +266,8 @@ take_hello(struct link *l, uint8_t kind, struct blob *body)
         outq_put_own_frame(&l->out, FRAME_HELLO, l->o.hello);
         l->in.max_bytes = LIMIT_FRAME_BYTES;
     }
-    pulse_init(&l->pulse, l->is_dialled, uv_now(l->o.loop));
-    uv_timer_start(&l->timer, on_tick, PULSE_TICK_MS, PULSE_TICK_MS);
+    keepalive_init(&l->keepalive, l->is_dialled, uv_now(l->o.loop));
+    uv_timer_start(&l->timer, on_tick, KEEPALIVE_TICK_MS, KEEPALIVE_TICK_MS);
     l->o.callbacks->open_cb(l->o.ctx);
 }
 
@@ -275,13 +275,13 @@ take_hello(struct link *l, uint8_t kind, struct blob *body)
 static bool
 take_frame(void *ctx, uint8_t kind, struct blob *body)
 {
-    struct link *l = ctx;
+    struct peer_link *l = ctx;
     if (l->state == LINK_HELLO) {
         take_hello(l, kind, body);
     } else if (kind == FRAME_KEEPALIVE && body->size == 0) {
-        if (!l->is_dialled && outq_has_room(&l->out, FRAME_HEAD_BYTES))
+        if (!l->is_dialled && outq_has_capacity(&l->out, FRAME_HEADER_BYTES))
             outq_put_own_frame(&l->out, FRAME_KEEPALIVE, slice_of("", 0));
-    } else if (l->is_dialled || !frame_is_passed_on(kind)) {
+    } else if (l->is_dialled || !frame_is_forwarded(kind)) {
         finish(l, ST_INVALID, "unexpected kind of frame");
     } else {
         enum status status = l->o.callbacks->frame_cb(l->o.ctx, kind, body);
@@ -295,15 +295,15 @@ take_frame(void *ctx, uint8_t kind, struct blob *body)
 static void on_more(uv_idle_t *more);
 
 static void
-step_read(struct link *l)
+step_read(struct peer_link *l)
 {
-    uint64_t received_before = l->pump.received_bytes;
-    enum status status = pump_in(&l->pump, l->ssl, &l->in, take_frame, l);
+    uint64_t received_before = l->tls_io.received_bytes;
+    enum status status = tls_io_in(&l->tls_io, l->ssl, &l->in, take_frame, l);
 
     if (!is_live(l))
         return;
-    if (l->pump.received_bytes != received_before)
-        l->pulse.heard_ms = uv_now(l->o.loop);
+    if (l->tls_io.received_bytes != received_before)
+        l->keepalive.heard_ms = uv_now(l->o.loop);
     if (status == ST_OK) {
         uv_idle_start(&l->more, on_more);
     } else if (status == ST_AGAIN) {
@@ -317,7 +317,7 @@ step_read(struct link *l)
 }
 
 static void
-step_handshake(struct link *l)
+step_handshake(struct peer_link *l)
 {
     enum status status = cluster_tls_handshake(l->ssl);
     l->is_blocked = status == ST_AGAIN && cluster_tls_wants_write(l->ssl);
@@ -338,12 +338,12 @@ step_handshake(struct link *l)
 }
 
 static void
-step_connect(struct link *l)
+step_connect(struct peer_link *l)
 {
     int error = sock_error(l->fd);
     if (error != 0) {
         finish_errno(l, error);
-    } else if (l->o.is_knock) {
+    } else if (l->o.is_probe) {
         finish(l, ST_OK, "somebody listens");
     } else if (cluster_tls_session(l->o.tls, l->fd, true, &l->pace, &l->ssl) != ST_OK) {
         l->end.was_local = true;
@@ -355,7 +355,7 @@ step_connect(struct link *l)
 
 /* As far as it goes without waiting, then waits for the right thing. */
 static void
-advance(struct link *l, int events)
+advance(struct peer_link *l, int events)
 {
     if (l->state == LINK_CONNECTING && (events & UV_WRITABLE) != 0)
         step_connect(l);
@@ -370,7 +370,7 @@ advance(struct link *l, int events)
 static void
 on_poll(uv_poll_t *poll, int status, int events)
 {
-    struct link *l = poll->data;
+    struct peer_link *l = poll->data;
     if (!is_live(l))
         return;
     if (status == 0) {
@@ -388,7 +388,7 @@ on_poll(uv_poll_t *poll, int status, int events)
 static void
 on_more(uv_idle_t *more)
 {
-    struct link *l = more->data;
+    struct peer_link *l = more->data;
     uv_idle_stop(more);
     if (is_live(l))
         advance(l, UV_READABLE);
@@ -397,7 +397,7 @@ on_more(uv_idle_t *more)
 static void
 on_setup_timeout(uv_timer_t *timer)
 {
-    struct link *l = timer->data;
+    struct peer_link *l = timer->data;
     finish(l, ST_TIMEOUT, "%s timed out",
            l->state == LINK_CONNECTING ? "connect" : "handshake");
 }
@@ -407,9 +407,9 @@ static enum status
 start(const struct link_options *options,
       int fd,
       bool is_dialled,
-      struct link **ret_link)
+      struct peer_link **ret_link)
 {
-    struct link *l = mem_try_calloc(1, sizeof *l);
+    struct peer_link *l = mem_try_calloc(1, sizeof *l);
     if (l == NULL ||
         (!is_dialled &&
          cluster_tls_session(options->tls, fd, false, &l->pace, &l->ssl)) ||
@@ -424,13 +424,13 @@ start(const struct link_options *options,
     l->fd = fd;
     l->is_dialled = is_dialled;
     l->state = is_dialled ? LINK_CONNECTING : LINK_HANDSHAKE;
-    intake_init(&l->in, FRAME_HELLO_BYTES_MAX);
-    outq_init(&l->out, is_dialled ? LIMIT_PEER_QUEUE_BYTES : ANSWERS_BYTES);
+    frame_reader_init(&l->in, FRAME_HELLO_BYTES_MAX);
+    outq_init(&l->out, is_dialled ? LIMIT_PEER_QUEUE_BYTES : REPLIES_BYTES);
     uv_timer_init(options->loop, &l->timer);
     uv_idle_init(options->loop, &l->more);
     l->poll.data = l->timer.data = l->more.data = l;
     for (l->handles = 0; l->handles < 3; l->handles++)
-        uses_get(options->uses);
+        refcount_get(options->refcount);
     uv_timer_start(&l->timer, on_setup_timeout, LINK_SETUP_MS, 0);
     watch(l);
     *ret_link = l;
@@ -441,14 +441,14 @@ enum status
 link_dial(const struct link_options *options,
           const struct sockaddr_storage *addr,
           struct link_end *ret_end,
-          struct link **ret_link)
+          struct peer_link **ret_link)
 {
     int fd;
     int error = sock_connect(addr, &fd);
     enum status status = error != 0 ? ST_CLOSED : start(options, fd, true, ret_link);
     if (status == ST_OK)
         return ST_OK;
-    *ret_end = (struct link_end){.why = status};
+    *ret_end = (struct link_end){.status = status};
     ret_end->was_refused = error == ECONNREFUSED;
     ret_end->was_local = error == 0 || error == EMFILE || error == ENFILE ||
                          error == ENOMEM || error == ENOBUFS;
@@ -458,20 +458,20 @@ link_dial(const struct link_options *options,
 }
 
 enum status
-link_accept(const struct link_options *options, int fd, struct link **ret_link)
+link_accept(const struct link_options *options, int fd, struct peer_link **ret_link)
 {
     return start(options, fd, false, ret_link);
 }
 
 enum status
-link_send(struct link *l, const struct rlog_frame *frame)
+link_send(struct peer_link *l, const struct rlog_frame *frame)
 {
     assert(l->is_dialled);
     return l->state == LINK_OPEN ? outq_put_frame(&l->out, frame) : ST_CLOSED;
 }
 
 size_t
-link_backlog(const struct link *l)
+link_backlog(const struct peer_link *l)
 {
     return l->out.bytes;
 }

@@ -33,15 +33,15 @@
 
 #define LINK_SETUP_MS 5000 /* from connect or accept to the end of the hellos */
 
-struct link;
+struct peer_link;
 
 struct link_end {
-    enum status why;  /* ST_OK: a knock was answered */
-    bool was_refused; /* nobody listens there: ECONNREFUSED on connect */
-    bool was_cut;     /* EOF or reset by the other side */
-    bool was_local;   /* out of descriptors or memory here: says nothing of the peer */
+    enum status status; /* ST_OK: a knock was answered */
+    bool was_refused;   /* nobody listens there: ECONNREFUSED on connect */
+    bool was_reset;     /* EOF or reset by the other side */
+    bool was_local; /* out of descriptors or memory here: says nothing of the peer */
     enum frame_refusal refusal; /* what it told us instead of its hello */
-    char text[TLS_WHY_MAX];     /* for the log */
+    char text[TLS_REASON_MAX];  /* for the log */
 };
 
 struct link_callbacks {
@@ -58,11 +58,11 @@ struct link_callbacks {
 
 struct link_options {
     uv_loop_t *loop;
-    const struct tls *tls; /* used at the start only */
-    struct uses *uses;
+    const struct cluster_tls *tls; /* used at the start only */
+    struct refcount *refcount;
     struct slice hello; /* body of our own hello; borrowed as long as the link lives */
     uint64_t peer;      /* dialled: who must be there; accepted: 0 */
-    bool is_knock;      /* only to see whether somebody listens */
+    bool is_probe;      /* only to see whether somebody listens */
     const struct link_callbacks *callbacks;
     void *ctx;
 };
@@ -71,18 +71,18 @@ struct link_options {
 enum status link_dial(const struct link_options *options,
                       const struct sockaddr_storage *addr,
                       struct link_end *ret_end,
-                      struct link **ret_link) MUST_USE;
+                      struct peer_link **ret_link) MUST_USE;
 /* Takes fd, also on failure (ST_NOMEM). */
 enum status link_accept(const struct link_options *options,
                         int fd,
-                        struct link **ret_link) MUST_USE;
-void link_close(struct link *l); /* NULL is fine */
+                        struct peer_link **ret_link) MUST_USE;
+void link_close(struct peer_link *l); /* NULL is fine */
 
 /* Dialled and open: queues the frame, whole, or drops it, whole, when the queue is full
  * (ST_AGAIN). It leaves with link_flush(). */
-enum status link_send(struct link *l, const struct rlog_frame *frame) MUST_USE;
-void link_flush(struct link *l);
+enum status link_send(struct peer_link *l, const struct rlog_frame *frame) MUST_USE;
+void link_flush(struct peer_link *l);
 /* Bytes that wait in the queue. */
-size_t link_backlog(const struct link *l);
+size_t link_backlog(const struct peer_link *l);
 
 #endif

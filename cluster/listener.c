@@ -144,10 +144,10 @@ static void
 on_handle_closed(uv_handle_t *handle)
 {
     struct listener *l = handle->data;
-    struct uses *uses = l->o.uses;
+    struct refcount *refcount = l->o.refcount;
     if (--l->handles == 0)
         mem_free(l);
-    uses_put(uses);
+    refcount_put(refcount);
 }
 
 enum status
@@ -172,7 +172,7 @@ listener_open(const struct listener_options *options, struct listener **ret_list
     for (int i = 0; i < l->count; i++)
         l->polls[i].data = l;
     for (l->handles = 0; l->handles < l->count + 1; l->handles++)
-        uses_get(options->uses);
+        refcount_get(options->refcount);
     on_pause_over(&l->pause);
     *ret_listener = l;
     return ST_OK;

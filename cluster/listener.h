@@ -20,7 +20,7 @@ struct listener;
 
 struct listener_options {
     uv_loop_t *loop;
-    struct uses *uses;
+    struct refcount *refcount;
     const char *address; /* host:port; host "" or "*": all */
     /* Takes fd. */
     void (*accept_cb)(void *ctx, int fd, const struct sockaddr_storage *from);

@@ -8,7 +8,7 @@
 struct lookup {
     uv_getaddrinfo_t request;
     uv_loop_t *loop;
-    struct uses *uses;
+    struct refcount *refcount;
     lookup_cb *cb;
     void *ctx;
     struct address asked;  /* what the running request asks for */
@@ -18,12 +18,12 @@ struct lookup {
 };
 
 struct lookup *
-lookup_new(uv_loop_t *loop, struct uses *uses, lookup_cb *cb, void *ctx)
+lookup_new(uv_loop_t *loop, struct refcount *refcount, lookup_cb *cb, void *ctx)
 {
     struct lookup *l = mem_calloc(1, sizeof *l);
     l->request.data = l;
     l->loop = loop;
-    l->uses = uses;
+    l->refcount = refcount;
     l->cb = cb;
     l->ctx = ctx;
     return l;
@@ -50,7 +50,7 @@ static void
 on_found(uv_getaddrinfo_t *request, int error, struct addrinfo *found)
 {
     struct lookup *l = request->data;
-    struct uses *uses = l->uses;
+    struct refcount *refcount = l->refcount;
 
     l->is_running = false;
     if (l->is_freed)
@@ -60,7 +60,7 @@ on_found(uv_getaddrinfo_t *request, int error, struct addrinfo *found)
     else if (lookup_start(l, &l->wanted) != ST_OK)
         deliver(l, UV_EAI_FAIL, NULL);
     uv_freeaddrinfo(found);
-    uses_put(uses);
+    refcount_put(refcount);
 }
 
 enum status
@@ -77,7 +77,7 @@ lookup_start(struct lookup *l, const struct address *address)
                        &hints) != 0)
         return ST_IO;
     l->is_running = true;
-    uses_get(l->uses);
+    refcount_get(l->refcount);
     return ST_OK;
 }
 

@@ -23,7 +23,8 @@ struct lookup_result {
 /* result is borrowed. */
 typedef void lookup_cb(void *ctx, const struct lookup_result *result);
 
-struct lookup *lookup_new(uv_loop_t *loop, struct uses *uses, lookup_cb *cb, void *ctx)
+struct lookup *
+lookup_new(uv_loop_t *loop, struct refcount *refcount, lookup_cb *cb, void *ctx)
     __attribute__((returns_nonnull));
 /* The callback comes from the loop. ST_IO: it could not be started. */
 enum status lookup_start(struct lookup *l, const struct address *address) MUST_USE;

@@ -20,19 +20,19 @@ outq_init(struct outq *q, size_t limit_bytes)
     *q = (struct outq){.limit_bytes = limit_bytes};
 }
 
-static struct outq_piece *
-piece_at(const struct outq *q, size_t position)
+static struct outq_chunk *
+chunk_at(const struct outq *q, size_t position)
 {
-    return &q->pieces[(q->first + position) & (q->capacity - 1)];
+    return &q->chunks[(q->first + position) & (q->capacity - 1)];
 }
 
 static void
-end_piece(const struct outq_piece *piece)
+end_chunk(const struct outq_chunk *chunk)
 {
-    if (piece->is_secret)
-        blob_put_secret(piece->blob);
+    if (chunk->is_secret)
+        blob_put_secret(chunk->blob);
     else
-        blob_put(piece->blob);
+        blob_put(chunk->blob);
 }
 
 static void
@@ -47,16 +47,16 @@ void
 outq_fini(struct outq *q)
 {
     for (size_t i = 0; i < q->count; i++)
-        end_piece(piece_at(q, i));
+        end_chunk(chunk_at(q, i));
     wipe_gathered(q);
-    mem_free(q->pieces);
+    mem_free(q->chunks);
     mem_free(q->gather);
     blob_put(q->chunk);
     *q = (struct outq){0};
 }
 
 bool
-outq_has_room(const struct outq *q, size_t frame_bytes)
+outq_has_capacity(const struct outq *q, size_t frame_bytes)
 {
     return q->bytes == 0 || q->bytes + frame_bytes <= q->limit_bytes;
 }
@@ -66,11 +66,11 @@ static void
 grow(struct outq *q)
 {
     size_t capacity = q->capacity == 0 ? 16 : q->capacity * 2;
-    struct outq_piece *pieces = mem_alloc(capacity * sizeof *pieces);
+    struct outq_chunk *chunks = mem_alloc(capacity * sizeof *chunks);
     for (size_t i = 0; i < q->count; i++)
-        pieces[i] = *piece_at(q, i);
-    mem_free(q->pieces);
-    q->pieces = pieces;
+        chunks[i] = *chunk_at(q, i);
+    mem_free(q->chunks);
+    q->chunks = chunks;
     q->capacity = capacity;
     q->first = 0;
 }
@@ -81,7 +81,7 @@ push(struct outq *q, struct blob *blob, uint32_t offset, uint32_t size)
 {
     if (q->count == q->capacity)
         grow(q);
-    *piece_at(q, q->count) = (struct outq_piece){blob, offset, size, false};
+    *chunk_at(q, q->count) = (struct outq_chunk){blob, offset, size, false};
     q->count++;
 }
 
@@ -109,7 +109,7 @@ outq_put(struct outq *q, struct slice bytes)
         uint32_t room = q->chunk->size - q->chunk_used;
         uint32_t count = bytes.size < room ? (uint32_t)bytes.size : room;
         memcpy(q->chunk->data + q->chunk_used, bytes.data, count);
-        struct outq_piece *last = q->count == 0 ? NULL : piece_at(q, q->count - 1);
+        struct outq_chunk *last = q->count == 0 ? NULL : chunk_at(q, q->count - 1);
         if (last != NULL && last->blob == q->chunk &&
             last->offset + last->size == q->chunk_used)
             last->size += count;
@@ -126,7 +126,7 @@ outq_put_secret(struct outq *q, struct slice bytes)
     if (bytes.size == 0)
         return;
     push(q, blob_copy(bytes), 0, (uint32_t)bytes.size);
-    piece_at(q, q->count - 1)->is_secret = true;
+    chunk_at(q, q->count - 1)->is_secret = true;
     q->bytes += bytes.size;
 }
 
@@ -148,13 +148,13 @@ outq_put_blob(struct outq *q, struct blob *blob, uint32_t offset, uint32_t size)
 static void
 shrink_first(struct outq *q, uint32_t count)
 {
-    struct outq_piece *piece = piece_at(q, 0);
-    assert(count <= piece->size);
-    piece->offset += count;
-    piece->size -= count;
-    if (piece->size > 0)
+    struct outq_chunk *chunk = chunk_at(q, 0);
+    assert(count <= chunk->size);
+    chunk->offset += count;
+    chunk->size -= count;
+    if (chunk->size > 0)
         return;
-    end_piece(piece);
+    end_chunk(chunk);
     q->first = (q->first + 1) & (q->capacity - 1);
     q->count--;
 }
@@ -167,12 +167,12 @@ gather(struct outq *q)
         q->gather = mem_alloc(OUTQ_GATHER_BYTES);
     q->gather_size = q->gather_done = 0;
     while (q->count > 0 && q->gather_size < OUTQ_GATHER_BYTES) {
-        const struct outq_piece *piece = piece_at(q, 0);
+        const struct outq_chunk *chunk = chunk_at(q, 0);
         uint32_t room = OUTQ_GATHER_BYTES - q->gather_size;
-        uint32_t count = piece->size < room ? piece->size : room;
-        memcpy(q->gather + q->gather_size, piece->blob->data + piece->offset, count);
+        uint32_t count = chunk->size < room ? chunk->size : room;
+        memcpy(q->gather + q->gather_size, chunk->blob->data + chunk->offset, count);
         q->gather_size += count;
-        q->is_gather_secret |= piece->is_secret;
+        q->is_gather_secret |= chunk->is_secret;
         shrink_first(q, count);
     }
 }
@@ -181,9 +181,9 @@ struct slice
 outq_front(struct outq *q)
 {
     if (q->gather_done == q->gather_size && q->count > 0) {
-        const struct outq_piece *piece = piece_at(q, 0);
-        if (q->count == 1 || piece->size >= OUTQ_GATHER_BYTES)
-            return slice_of(piece->blob->data + piece->offset, piece->size);
+        const struct outq_chunk *chunk = chunk_at(q, 0);
+        if (q->count == 1 || chunk->size >= OUTQ_GATHER_BYTES)
+            return slice_of(chunk->blob->data + chunk->offset, chunk->size);
         gather(q);
     }
     return slice_of(q->gather == NULL ? (const uint8_t *)""
@@ -209,7 +209,7 @@ outq_consume(struct outq *q, size_t count)
 static size_t
 body_size(const struct rlog_frame *frame)
 {
-    size_t size = frame->head.size;
+    size_t size = frame->header.size;
     for (uint32_t i = 0; i < frame->count; i++)
         size += frame->entries[i].size;
     return size;
@@ -220,22 +220,22 @@ outq_put_frame(struct outq *q, const struct rlog_frame *frame)
 {
     size_t size = body_size(frame);
     assert(size <= LIMIT_FRAME_BYTES);
-    if (!outq_has_room(q, FRAME_HEAD_BYTES + size))
+    if (!outq_has_capacity(q, FRAME_HEADER_BYTES + size))
         return ST_AGAIN;
 
-    uint8_t head[FRAME_HEAD_BYTES];
-    uint32_t crc = frame_head_begin(head, frame->kind, (uint32_t)size);
-    crc = crc32c(crc, frame->head.data, frame->head.size);
+    uint8_t header[FRAME_HEADER_BYTES];
+    uint32_t crc = frame_header_begin(header, frame->kind, (uint32_t)size);
+    crc = crc32c(crc, frame->header.data, frame->header.size);
     for (uint32_t i = 0; i < frame->count; i++) {
         struct slice payload = rlog_payload(&frame->entries[i]);
         crc = crc32c(crc, payload.data, payload.size);
     }
-    frame_head_end(head, crc);
-    outq_put(q, slice_of(head, sizeof head));
+    frame_header_end(header, crc);
+    outq_put(q, slice_of(header, sizeof header));
     if (frame->kind >= FRAME_USER_FIRST) /* passwords, keys: the user's own business */
-        outq_put_secret(q, frame->head);
+        outq_put_secret(q, frame->header);
     else
-        outq_put(q, frame->head);
+        outq_put(q, frame->header);
     for (uint32_t i = 0; i < frame->count; i++) {
         const struct rlog_entry *e = &frame->entries[i];
         outq_put_blob(q, e->blob, e->offset, e->size);
@@ -246,9 +246,9 @@ outq_put_frame(struct outq *q, const struct rlog_frame *frame)
 void
 outq_put_own_frame(struct outq *q, uint8_t kind, struct slice body)
 {
-    uint8_t head[FRAME_HEAD_BYTES];
-    uint32_t crc = frame_head_begin(head, kind, (uint32_t)body.size);
-    frame_head_end(head, crc32c(crc, body.data, body.size));
-    outq_put(q, slice_of(head, sizeof head));
+    uint8_t header[FRAME_HEADER_BYTES];
+    uint32_t crc = frame_header_begin(header, kind, (uint32_t)body.size);
+    frame_header_end(header, crc32c(crc, body.data, body.size));
+    outq_put(q, slice_of(header, sizeof header));
     outq_put(q, body);
 }

@@ -18,7 +18,7 @@
 #define OUTQ_GATHER_BYTES (16u << 10) /* the payload of one TLS record */
 #define OUTQ_COPY_MAX     2048        /* smaller payloads are copied */
 
-struct outq_piece {
+struct outq_chunk {
     struct blob *blob; /* one reference */
     uint32_t offset;
     uint32_t size;
@@ -26,7 +26,7 @@ struct outq_piece {
 };
 
 struct outq {
-    struct outq_piece *pieces; /* a ring; capacity is a power of two */
+    struct outq_chunk *chunks; /* a ring; capacity is a power of two */
     size_t capacity;
     size_t first;
     size_t count;
@@ -44,7 +44,7 @@ void outq_init(struct outq *q, size_t limit_bytes);
 void outq_fini(struct outq *q);
 
 /* Whether a frame of so many bytes may be put now. An empty queue takes any frame. */
-bool outq_has_room(const struct outq *q, size_t frame_bytes);
+bool outq_has_capacity(const struct outq *q, size_t frame_bytes);
 /* Head, checksum and body, or nothing (ST_AGAIN: the queue is full). The body must not be
  * above LIMIT_FRAME_BYTES (asserted). Payloads are kept by reference. */
 enum status outq_put_frame(struct outq *q, const struct rlog_frame *frame) MUST_USE;

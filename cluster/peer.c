@@ -52,8 +52,8 @@ struct peer {
     char text[ADDRESS_TEXT_MAX];
     enum peer_state state;
     int handles;
-    struct link *link;
-    struct link *knock;
+    struct peer_link *link;
+    struct peer_link *probe;
     struct sockaddr_storage targets[LOOKUP_ADDRS_MAX];
     uint32_t target_count;
     uint32_t target_next;
@@ -87,7 +87,7 @@ take_rush(struct peer *p)
     uint64_t now_ms = uv_now(p->o.loop);
     if (now_ms - p->rush_ms >= RUSH_PERIOD_MS) {
         p->rush_ms = now_ms;
-        p->rushes = PEER_RUSHES;
+        p->rushes = PEER_IMMEDIATE_DIALS;
     }
     if (p->rushes == 0)
         return false;
@@ -155,19 +155,19 @@ complain(struct peer *p, const char *cause)
 /* --- dialling --- */
 
 static const struct link_callbacks link_callbacks;
-static const struct link_callbacks knock_callbacks;
+static const struct link_callbacks probe_callbacks;
 
 static struct link_options
-link_options(struct peer *p, bool is_knock)
+link_options(struct peer *p, bool is_probe)
 {
     return (struct link_options){
         .loop = p->o.loop,
         .tls = p->o.tls,
-        .uses = p->o.uses,
+        .refcount = p->o.refcount,
         .hello = p->o.hello,
         .peer = p->info.id,
-        .is_knock = is_knock,
-        .callbacks = is_knock ? &knock_callbacks : &link_callbacks,
+        .is_probe = is_probe,
+        .callbacks = is_probe ? &probe_callbacks : &link_callbacks,
         .ctx = p,
     };
 }
@@ -266,7 +266,7 @@ on_hello(void *ctx, const struct frame_hello *hello)
         return FRAME_REFUSE_NAME;
     enum frame_refusal refusal = p->o.callbacks->hello_cb(p->o.ctx, hello);
     if (refusal == FRAME_REFUSE_NONE)
-        peer_learn(p, hello);
+        peer_apply_hello(p, hello);
     return refusal;
 }
 
@@ -295,8 +295,8 @@ static void
 leave_up(struct peer *p, const char *cause)
 {
     uint64_t was_up_ms = uv_now(p->o.loop) - p->up_ms;
-    link_close(p->knock);
-    p->knock = NULL;
+    link_close(p->probe);
+    p->probe = NULL;
     p->info.is_connected = false;
     p->is_dropping = false;
     if (was_up_ms >= STEADY_MS)
@@ -324,7 +324,7 @@ on_closed(void *ctx, const struct link_end *end)
     }
     complain(p, end->text);
     p->was_refused = p->was_refused || end->was_refused;
-    if (p->is_down_owed && end->was_cut && p->cut_tries > 0) {
+    if (p->is_down_owed && end->was_reset && p->cut_tries > 0) {
         /* A dying process may close its listener last: it took the dial and cut it. */
         p->cut_tries--;
         redial(p);
@@ -354,25 +354,25 @@ declare_gone(struct peer *p)
 }
 
 static void
-on_knock_closed(void *ctx, const struct link_end *end)
+on_probe_closed(void *ctx, const struct link_end *end)
 {
     struct peer *p = ctx;
-    p->knock = NULL;
+    p->probe = NULL;
     if (end->was_refused)
         declare_gone(p);
 }
 
-static const struct link_callbacks knock_callbacks = {.closed_cb = on_knock_closed};
+static const struct link_callbacks probe_callbacks = {.closed_cb = on_probe_closed};
 
 void
 peer_lost_inbound(struct peer *p)
 {
     if (p->state == PEER_WAITING && take_rush(p)) {
         redial(p);
-    } else if (p->state == PEER_UP && p->knock == NULL && take_rush(p)) {
+    } else if (p->state == PEER_UP && p->probe == NULL && take_rush(p)) {
         struct link_options options = link_options(p, true);
         struct link_end end;
-        if (link_dial(&options, &p->last, &end, &p->knock) != ST_OK && end.was_refused)
+        if (link_dial(&options, &p->last, &end, &p->probe) != ST_OK && end.was_refused)
             declare_gone(p);
     }
 }
@@ -406,9 +406,9 @@ peer_new(const struct peer_options *options, const struct rlog_member *member)
     uv_timer_init(options->loop, &p->retry);
     uv_timer_init(options->loop, &p->verdict);
     p->retry.data = p->verdict.data = p;
-    p->lookup = lookup_new(options->loop, options->uses, on_found, p);
+    p->lookup = lookup_new(options->loop, options->refcount, on_found, p);
     for (p->handles = 0; p->handles < PEER_HANDLES; p->handles++)
-        uses_get(options->uses);
+        refcount_get(options->refcount);
     uv_timer_start(&p->retry, on_retry, 0, 0);
     return p;
 }
@@ -417,10 +417,10 @@ static void
 on_handle_closed(uv_handle_t *handle)
 {
     struct peer *p = handle->data;
-    struct uses *uses = p->o.uses;
+    struct refcount *refcount = p->o.refcount;
     if (--p->handles == 0)
         mem_free(p);
-    uses_put(uses);
+    refcount_put(refcount);
 }
 
 void
@@ -428,8 +428,8 @@ peer_close(struct peer *p)
 {
     set_state(p, PEER_GONE);
     link_close(p->link);
-    link_close(p->knock);
-    p->link = p->knock = NULL;
+    link_close(p->probe);
+    p->link = p->probe = NULL;
     p->info.is_connected = false;
     lookup_free(p->lookup);
     uv_close((uv_handle_t *)&p->retry, on_handle_closed);
@@ -467,7 +467,7 @@ peer_info(const struct peer *p)
 }
 
 void
-peer_learn(struct peer *p, const struct frame_hello *hello)
+peer_apply_hello(struct peer *p, const struct frame_hello *hello)
 {
     p->info.version = hello->version;
     p->info.features = hello->features;

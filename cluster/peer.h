@@ -16,7 +16,7 @@
  * the next up_cb. When instead the peer's connection to us ends while ours seems well,
  * a knock (connect and close) finds out the same.
  *
- * Dialling without waiting is rationed (PEER_RUSHES a second); otherwise the wait is
+ * Dialling without waiting is rationed (PEER_IMMEDIATE_DIALS a second); otherwise the wait is
  * 50 ms doubling to 1 s, a quarter of it random. Callbacks come from the loop only. */
 #ifndef HF_CLUSTER_PEER_H
 #define HF_CLUSTER_PEER_H
@@ -24,10 +24,10 @@
 #include "cluster/cluster.h"
 #include "cluster/link.h"
 
-#define PEER_WAIT_MIN_MS 50
-#define PEER_WAIT_MAX_MS 1000
-#define PEER_VERDICT_MS  50
-#define PEER_RUSHES      4
+#define PEER_WAIT_MIN_MS     50
+#define PEER_WAIT_MAX_MS     1000
+#define PEER_VERDICT_MS      50
+#define PEER_IMMEDIATE_DIALS 4
 
 struct peer;
 
@@ -40,8 +40,8 @@ struct peer_callbacks {
 
 struct peer_options {
     uv_loop_t *loop;
-    const struct tls *tls;
-    struct uses *uses;
+    const struct cluster_tls *tls;
+    struct refcount *refcount;
     struct slice hello;
     const struct peer_callbacks *callbacks;
     void *ctx;
@@ -59,7 +59,7 @@ void peer_set_address(struct peer *p, const char *address);
 uint64_t peer_id(const struct peer *p);
 const struct cluster_peer_info *peer_info(const struct peer *p);
 /* Takes over what its hello says, by whichever connection it came. */
-void peer_learn(struct peer *p, const struct frame_hello *hello);
+void peer_apply_hello(struct peer *p, const struct frame_hello *hello);
 /* It dialled us: it lives, so dial it now if we were waiting. */
 void peer_heard(struct peer *p);
 /* Its connection to us ended: perhaps its process is gone. */

@@ -7,25 +7,25 @@
 #include <assert.h>
 #include <stdint.h>
 
-struct uses {
+struct refcount {
     uint32_t count;
     void (*none_cb)(void *ctx); /* the last use was put back; may free the owner */
     void *ctx;
 };
 
 static inline void
-uses_get(struct uses *uses)
+refcount_get(struct refcount *refcount)
 {
-    uses->count++;
+    refcount->count++;
 }
 
 /* The last act of whoever calls it: the owner may be gone afterwards. */
 static inline void
-uses_put(struct uses *uses)
+refcount_put(struct refcount *refcount)
 {
-    assert(uses->count > 0);
-    if (--uses->count == 0)
-        uses->none_cb(uses->ctx);
+    assert(refcount->count > 0);
+    if (--refcount->count == 0)
+        refcount->none_cb(refcount->ctx);
 }
 
 #endif

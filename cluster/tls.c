@@ -17,7 +17,7 @@
     "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
 #define CHAIN_BYTES_MAX (32u << 10) /* of a peer's certificates */
 
-struct tls {
+struct cluster_tls {
     SSL_CTX *context;
     int64_t expires_s;
     uint64_t id;
@@ -53,13 +53,13 @@ no_password(char *out, int size, int is_write, void *ctx)
 
 /* "what file: reason of OpenSSL" */
 static enum status
-complain(char why[TLS_WHY_MAX], const char *what, const char *file)
+complain(char why[TLS_REASON_MAX], const char *what, const char *file)
 {
     unsigned long code = ERR_peek_error(); /* the first one is the cause */
     const char *reason = code == 0 ? NULL : ERR_reason_error_string(code);
     if (ERR_SYSTEM_ERROR(code))
         reason = strerror(ERR_GET_REASON(code));
-    snprintf(why, TLS_WHY_MAX, "%s %.80s%s%.40s", what, file,
+    snprintf(why, TLS_REASON_MAX, "%s %.80s%s%.40s", what, file,
              reason == NULL ? "" : ": ", reason == NULL ? "" : reason);
     ERR_clear_error();
     return ST_INVALID;
@@ -86,15 +86,15 @@ is_trusted(SSL_CTX *context, X509 *cert)
 {
     STACK_OF(X509) *chain = NULL;
     X509_STORE_CTX *check = X509_STORE_CTX_new();
-    bool is_good = false;
+    bool is_valid = false;
 
     if (check != NULL && SSL_CTX_get0_chain_certs(context, &chain) == 1 &&
         X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(context), cert, chain) == 1) {
         X509_STORE_CTX_set_verify_cb(check, forgive_early);
-        is_good = X509_verify_cert(check) == 1;
+        is_valid = X509_verify_cert(check) == 1;
     }
     X509_STORE_CTX_free(check);
-    return is_good;
+    return is_valid;
 }
 
 static int64_t
@@ -135,8 +135,8 @@ new_context(void)
 
 /* A new context from the files of t, checked as a whole. */
 static enum status
-load(const struct tls *t,
-     char why[TLS_WHY_MAX],
+load(const struct cluster_tls *t,
+     char reason[TLS_REASON_MAX],
      SSL_CTX **ret_context,
      int64_t *ret_expires_s)
 {
@@ -146,21 +146,23 @@ load(const struct tls *t,
     X509 *cert;
 
     if (context == NULL) {
-        status = complain(why, "no memory for", "a TLS context");
+        status = complain(reason, "no memory for", "a TLS context");
     } else if (SSL_CTX_load_verify_locations(context, t->ca_file, NULL) != 1) {
-        status = complain(why, "cannot use CA file", t->ca_file);
+        status = complain(reason, "cannot use CA file", t->ca_file);
     } else if (SSL_CTX_use_certificate_chain_file(context, t->cert_file) != 1) {
-        status = complain(why, "cannot use certificate", t->cert_file);
+        status = complain(reason, "cannot use certificate", t->cert_file);
     } else if (SSL_CTX_use_PrivateKey_file(context, t->key_file, SSL_FILETYPE_PEM) !=
                    1 ||
                SSL_CTX_check_private_key(context) != 1) {
-        status = complain(why, "cannot use key", t->key_file);
+        status = complain(reason, "cannot use key", t->key_file);
     } else if (cert = SSL_CTX_get0_certificate(context),
                !is_node_certificate(cert, t->id, XKU_SSL_SERVER | XKU_SSL_CLIENT)) {
-        status = complain(why, "not this node's name, or not serverAuth+clientAuth, in",
-                          t->cert_file);
+        status =
+            complain(reason, "not this node's name, or not serverAuth+clientAuth, in",
+                     t->cert_file);
     } else if (!is_trusted(context, cert)) {
-        status = complain(why, "expired, or not signed by the CA file:", t->cert_file);
+        status =
+            complain(reason, "expired, or not signed by the CA file:", t->cert_file);
     } else {
         *ret_context = context;
         *ret_expires_s = expiry_of(cert);
@@ -179,15 +181,15 @@ copy_text(const char *text)
 
 enum status
 cluster_tls_open(const struct cluster_tls_options *options,
-                 char why[TLS_WHY_MAX],
-                 struct tls **ret_tls)
+                 char reason[TLS_REASON_MAX],
+                 struct cluster_tls **ret_tls)
 {
-    struct tls *t = mem_calloc(1, sizeof *t);
+    struct cluster_tls *t = mem_calloc(1, sizeof *t);
     t->id = options->id;
     t->ca_file = copy_text(options->ca_file);
     t->cert_file = copy_text(options->cert_file);
     t->key_file = copy_text(options->key_file);
-    enum status status = load(t, why, &t->context, &t->expires_s);
+    enum status status = load(t, reason, &t->context, &t->expires_s);
     if (status != ST_OK) {
         cluster_tls_free(t);
         return status;
@@ -197,7 +199,7 @@ cluster_tls_open(const struct cluster_tls_options *options,
 }
 
 void
-cluster_tls_free(struct tls *t)
+cluster_tls_free(struct cluster_tls *t)
 {
     if (t == NULL)
         return;
@@ -209,10 +211,10 @@ cluster_tls_free(struct tls *t)
 }
 
 enum status
-cluster_tls_reload(struct tls *t, char why[TLS_WHY_MAX])
+cluster_tls_reload(struct cluster_tls *t, char reason[TLS_REASON_MAX])
 {
     SSL_CTX *context;
-    enum status status = load(t, why, &context, &t->expires_s);
+    enum status status = load(t, reason, &context, &t->expires_s);
     if (status != ST_OK)
         return status;
     SSL_CTX_free(t->context);
@@ -221,14 +223,17 @@ cluster_tls_reload(struct tls *t, char why[TLS_WHY_MAX])
 }
 
 int64_t
-cluster_tls_expires_s(const struct tls *t)
+cluster_tls_expires_s(const struct cluster_tls *t)
 {
     return t->expires_s;
 }
 
 enum status
-cluster_tls_session(
-    const struct tls *t, int fd, bool is_client, struct tls_pace *pace, SSL **ret_ssl)
+cluster_tls_session(const struct cluster_tls *t,
+                    int fd,
+                    bool is_client,
+                    struct tls_pace *pace,
+                    SSL **ret_ssl)
 {
     ERR_clear_error();
     SSL *ssl = SSL_new(t->context);
@@ -309,7 +314,7 @@ cluster_tls_rekey(SSL *ssl)
 }
 
 void
-cluster_tls_say_goodbye(SSL *ssl)
+cluster_tls_shutdown(SSL *ssl)
 {
     if (!SSL_is_init_finished(ssl))
         return;
@@ -319,15 +324,15 @@ cluster_tls_say_goodbye(SSL *ssl)
 }
 
 void
-cluster_tls_why(const SSL *ssl, char out[TLS_WHY_MAX])
+cluster_tls_error(const SSL *ssl, char out[TLS_REASON_MAX])
 {
     long verify = SSL_get_verify_result(ssl);
     unsigned long code = ERR_peek_error();
     const char *reason = code == 0 ? NULL : ERR_reason_error_string(code);
     if (verify != X509_V_OK)
-        snprintf(out, TLS_WHY_MAX, "%s", X509_verify_cert_error_string(verify));
+        snprintf(out, TLS_REASON_MAX, "%s", X509_verify_cert_error_string(verify));
     else
-        snprintf(out, TLS_WHY_MAX, "%s", reason == NULL ? "TLS failed" : reason);
+        snprintf(out, TLS_REASON_MAX, "%s", reason == NULL ? "TLS failed" : reason);
 }
 
 enum status

@@ -20,7 +20,7 @@
 
 #include <openssl/ssl.h>
 
-struct tls;
+struct cluster_tls;
 
 struct cluster_tls_options {
     uint64_t id; /* of this node: its own certificate must name it */
@@ -29,28 +29,29 @@ struct cluster_tls_options {
     const char *key_file;
 };
 
-#define TLS_NAME_MAX 64
-#define TLS_WHY_MAX  160
+#define TLS_NAME_MAX   64
+#define TLS_REASON_MAX 160
 
 /* Reads and checks the three files. ST_INVALID: why says which and what is wrong. */
 enum status cluster_tls_open(const struct cluster_tls_options *options,
-                             char why[TLS_WHY_MAX],
-                             struct tls **ret_tls) MUST_USE;
-void cluster_tls_free(struct tls *t); /* sessions live on */
+                             char reason[TLS_REASON_MAX],
+                             struct cluster_tls **ret_tls) MUST_USE;
+void cluster_tls_free(struct cluster_tls *t); /* sessions live on */
 /* Reads the files again; on failure all stays as it was. */
-enum status cluster_tls_reload(struct tls *t, char why[TLS_WHY_MAX]) MUST_USE;
+enum status cluster_tls_reload(struct cluster_tls *t,
+                               char reason[TLS_REASON_MAX]) MUST_USE;
 /* When our own certificate ends, in seconds since 1970. */
-int64_t cluster_tls_expires_s(const struct tls *t);
+int64_t cluster_tls_expires_s(const struct cluster_tls *t);
 
 /* A session on fd (borrowed); pace bounds what its handshake may be. ST_NOMEM. */
-enum status cluster_tls_session(const struct tls *t,
+enum status cluster_tls_session(const struct cluster_tls *t,
                                 int fd,
                                 bool is_client,
                                 struct tls_pace *pace,
                                 SSL **ret_ssl) MUST_USE;
 
 /* ST_OK; ST_AGAIN: cluster_tls_wants_write() says what to wait for; ST_CLOSED: the
- * other side ended or reset it; ST_INVALID: TLS failed, cluster_tls_why() says how. */
+ * other side ended or reset it; ST_INVALID: TLS failed, cluster_tls_error() says how. */
 enum status cluster_tls_handshake(SSL *ssl) MUST_USE;
 enum status
 cluster_tls_read(SSL *ssl, uint8_t *out, size_t size, size_t *ret_size) MUST_USE;
@@ -61,9 +62,9 @@ bool cluster_tls_wants_write(const SSL *ssl);
 /* Changes our sending key before the next write; no write may be half done. */
 void cluster_tls_rekey(SSL *ssl);
 void
-cluster_tls_say_goodbye(SSL *ssl); /* close_notify, as far as it goes without waiting */
+cluster_tls_shutdown(SSL *ssl); /* close_notify, as far as it goes without waiting */
 /* The cause of the last ST_INVALID of this thread. */
-void cluster_tls_why(const SSL *ssl, char out[TLS_WHY_MAX]);
+void cluster_tls_error(const SSL *ssl, char out[TLS_REASON_MAX]);
 
 /* "node-7.holdfast.internal" */
 void cluster_tls_node_name(uint64_t id, char out[TLS_NAME_MAX]);

@@ -9,9 +9,9 @@
 #define LITTLE_BYTES  (8u << 10)  /* far less than one read of the socket takes */
 
 enum status
-pump_out(struct pump *p, SSL *ssl, struct outq *out, bool *ret_is_blocked)
+tls_io_out(struct tls_io *p, SSL *ssl, struct outq *out, bool *ret_is_blocked)
 {
-    size_t budget = PUMP_OUT_BYTES;
+    size_t budget = TLS_IO_OUT_BYTES;
 
     *ret_is_blocked = false;
     while (out->bytes > 0) {
@@ -31,7 +31,7 @@ pump_out(struct pump *p, SSL *ssl, struct outq *out, bool *ret_is_blocked)
         outq_consume(out, count);
         p->sent_bytes += count;
         budget -= count;
-        if (++p->records == PUMP_REKEY_RECORDS) {
+        if (++p->records == TLS_IO_REKEY_RECORDS) {
             cluster_tls_rekey(ssl);
             p->records = 0;
         }
@@ -41,39 +41,40 @@ pump_out(struct pump *p, SSL *ssl, struct outq *out, bool *ret_is_blocked)
 
 /* Hands on all frames that rest completes. ST_CLOSED: the callback said stop. */
 static enum status
-take(struct intake *in, struct slice rest, pump_frame_cb *cb, void *ctx)
+take(struct frame_reader *in, struct slice rest, tls_io_frame_cb *cb, void *ctx)
 {
     do {
         uint8_t kind;
         struct blob *body;
-        enum status status = intake_take(in, &rest);
+        enum status status = frame_reader_feed(in, &rest);
         if (status != ST_OK)
             return status == ST_INVALID ? ST_CORRUPT : status;
-        status = intake_next(in, &kind, &body);
+        status = frame_reader_next(in, &kind, &body);
         if (status == ST_AGAIN)
             continue;
         if (status != ST_OK)
             return status;
-        bool goes_on = cb(ctx, kind, body);
+        bool continues = cb(ctx, kind, body);
         if (kind >= FRAME_USER_FIRST)
             blob_put_secret(body);
         else
             blob_put(body);
-        if (!goes_on)
+        if (!continues)
             return ST_CLOSED;
     } while (rest.size > 0);
     return ST_OK;
 }
 
 enum status
-pump_in(struct pump *p, SSL *ssl, struct intake *in, pump_frame_cb *cb, void *ctx)
+tls_io_in(
+    struct tls_io *p, SSL *ssl, struct frame_reader *in, tls_io_frame_cb *cb, void *ctx)
 {
     uint8_t scratch[SCRATCH_BYTES];
 
-    for (size_t done = 0; done < PUMP_IN_BYTES;) {
+    for (size_t done = 0; done < TLS_IO_IN_BYTES;) {
         size_t room;
         size_t count = 0;
-        uint8_t *body = intake_room(in, &room);
+        uint8_t *body = frame_reader_space(in, &room);
         bool is_direct = room > 0;
         enum status status = cluster_tls_read(
             ssl, is_direct ? body : scratch, is_direct ? room : sizeof scratch, &count);
@@ -82,7 +83,7 @@ pump_in(struct pump *p, SSL *ssl, struct intake *in, pump_frame_cb *cb, void *ct
         done += count;
         p->received_bytes += count;
         if (is_direct)
-            intake_fill(in, count);
+            frame_reader_fill(in, count);
         status = take(in, slice_of(scratch, is_direct ? 0 : count), cb, ctx);
         if (!is_direct)
             explicit_bzero(scratch, count); /* perhaps with a password */

@@ -27,10 +27,10 @@ is_with_us(const struct rlog_status *leader, uint64_t now_index, uint64_t id)
 /* SETTLED: returns true if a majority of the voters in next is connected and has the
  * current configuration. The node absent_id counts as disconnected (0 for none). */
 static bool
-can_go_on(const struct rlog_status *leader,
-          uint64_t now_index,
-          const struct rlog_members *next,
-          uint64_t absent_id)
+can_continue(const struct rlog_status *leader,
+             uint64_t now_index,
+             const struct rlog_members *next,
+             uint64_t absent_id)
 {
     uint32_t voters = 0;
     uint32_t with_us = 0;
@@ -106,15 +106,15 @@ promote(const struct rlog_status *leader,
 {
     const struct rlog_peer_status *p = find_peer(leader, member->id);
     if (p == NULL || !p->is_connected)
-        return RLOG_CHANGE_APART;
+        return RLOG_CHANGE_DISCONNECTED;
     /* PROMOTE: with its gate closed it would vote for nobody: were it the one that is
      * needed after the leader's end, nobody could be elected. */
     if (p->match_index < now_index ||
-        p->match_index + RLOG_CHANGE_NEAR < leader->last_index || p->is_gated)
-        return RLOG_CHANGE_CATCHING;
+        p->match_index + RLOG_CHANGE_NEAR < leader->last_index || p->is_recovering)
+        return RLOG_CHANGE_CATCHING_UP;
     member->is_voter = true;
-    return can_go_on(leader, now_index, next, 0) ? RLOG_CHANGE_STEP
-                                                 : RLOG_CHANGE_TOO_FEW;
+    return can_continue(leader, now_index, next, 0) ? RLOG_CHANGE_STEP
+                                                    : RLOG_CHANGE_TOO_FEW;
 }
 
 /* The other nodes drop their connections to the member, and the new address may be
@@ -130,7 +130,7 @@ change_address(const struct rlog_status *leader,
     if (!set_address(member, address) || rlog_members_check(next) != ST_OK)
         return RLOG_CHANGE_IMPOSSIBLE;
     if (rlog_members_voters(next) > 1 &&
-        !can_go_on(leader, now_index, next, member->id))
+        !can_continue(leader, now_index, next, member->id))
         return RLOG_CHANGE_TOO_FEW;
     return RLOG_CHANGE_STEP;
 }
@@ -146,7 +146,7 @@ bring_in(const struct rlog_status *leader,
         return add_standby(change, next);
     if (change->address != NULL && strcmp(member->address, change->address) != 0)
         return change_address(leader, now_index, change->address, member, next);
-    if (member->is_voter || change->wish == RLOG_WISH_STANDBY)
+    if (member->is_voter || change->target == RLOG_TARGET_STANDBY)
         return RLOG_CHANGE_DONE;
     return promote(leader, now_index, member, next);
 }
@@ -172,8 +172,8 @@ take_out(const struct rlog_status *leader,
         member->is_voter = false; /* it is to know that it has no vote */
     else
         drop(next, change->id);
-    return can_go_on(leader, now_index, next, 0) ? RLOG_CHANGE_STEP
-                                                 : RLOG_CHANGE_TOO_FEW;
+    return can_continue(leader, now_index, next, 0) ? RLOG_CHANGE_STEP
+                                                    : RLOG_CHANGE_TOO_FEW;
 }
 
 enum rlog_change_state
@@ -186,7 +186,7 @@ rlog_change_next(const struct rlog_status *leader,
     *ret_next = *now;
     if (!has_settled(leader, now_index))
         return RLOG_CHANGE_BUSY;
-    enum rlog_change_state state = change->wish == RLOG_WISH_GONE
+    enum rlog_change_state state = change->target == RLOG_TARGET_REMOVED
                                        ? take_out(leader, now_index, change, ret_next)
                                        : bring_in(leader, now_index, change, ret_next);
     if (state == RLOG_CHANGE_STEP && rlog_members_check(ret_next) != ST_OK)

@@ -13,29 +13,30 @@
 /* Entries: so near to the end a stand-by has caught up. */
 #define RLOG_CHANGE_NEAR 256
 
-enum rlog_change_wish {
-    RLOG_WISH_STANDBY, /* a member without a vote, or with the one it has */
-    RLOG_WISH_VOTER,
-    RLOG_WISH_GONE,
+enum rlog_target_role {
+    RLOG_TARGET_STANDBY, /* a member without a vote, or with the one it has */
+    RLOG_TARGET_VOTER,
+    RLOG_TARGET_REMOVED,
 };
 
 enum rlog_change_state {
     RLOG_CHANGE_DONE,
-    RLOG_CHANGE_STEP,       /* *ret_next is to be proposed */
-    RLOG_CHANGE_BUSY,       /* the step before is not with all of them yet */
-    RLOG_CHANGE_APART,      /* the node is not connected */
-    RLOG_CHANGE_CATCHING,   /* it does not have nearly everything yet */
-    RLOG_CHANGE_TOO_FEW,    /* too few of the voters that would be are up */
-    RLOG_CHANGE_NEEDED,     /* it is up, and is_needed */
-    RLOG_CHANGE_LEADS,      /* it leads: hand over first */
+    RLOG_CHANGE_STEP,         /* *ret_next is to be proposed */
+    RLOG_CHANGE_BUSY,         /* the step before is not with all of them yet */
+    RLOG_CHANGE_DISCONNECTED, /* the node is not connected */
+    RLOG_CHANGE_CATCHING_UP,  /* it does not have nearly everything yet */
+    RLOG_CHANGE_TOO_FEW,      /* too few of the voters that would be are up */
+    RLOG_CHANGE_NEEDED,       /* it is up, and is_needed */
+    RLOG_CHANGE_LEADS,        /* it leads: hand over first */
     RLOG_CHANGE_IMPOSSIBLE, /* no place, an address that another has, the last voter */
 };
 
 struct rlog_change {
-    enum rlog_change_wish wish;
+    enum rlog_target_role target;
     uint64_t id;
-    const char *address; /* NULL: that of the member; not for RLOG_WISH_GONE */
-    bool is_needed; /* for RLOG_WISH_GONE: it may have files that the others lack */
+    const char *address; /* NULL: that of the member; not for RLOG_TARGET_REMOVED */
+    bool
+        is_needed; /* for RLOG_TARGET_REMOVED: it may have files that the others lack */
 };
 
 /* leader: the status of the one that leads. now: its newest members, of the entry with

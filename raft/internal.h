@@ -47,8 +47,8 @@ _Static_assert(RAFT_VERSION_NUMBER == 2201,
 /* A snapshot on its way to a peer. */
 struct rlog_outgoing {
     bool is_active;
-    bool is_answered; /* the peer said from where on */
-    uint64_t term;    /* ours when it began */
+    bool is_replied; /* the peer said from where on */
+    uint64_t term;   /* ours when it began */
     struct rlog_snapshot_meta meta;
     uint64_t next;  /* offset of the next chunk to send */
     uint64_t acked; /* the peer has written up to here */
@@ -64,7 +64,7 @@ struct rlog_peer {
     uint64_t sent;
     uint64_t want;
     uint64_t acked;
-    bool has_told; /* in this term of ours, about its disk: */
+    bool has_reported; /* in this term of ours, about its disk: */
     bool is_full;
     bool is_slow;
     bool must_rewind; /* what was sent may be lost: start where the library says */
@@ -73,9 +73,9 @@ struct rlog_peer {
     uint64_t commit_sent;
     uint64_t heard_ms; /* when the newest AppendEntries was sent that it answered */
     /* Gate. */
-    bool has_position; /* since our start */
-    bool is_open;      /* on this link it said that its gate is */
-    bool must_recount; /* when it says on this link that it is gated */
+    bool has_position;  /* since our start */
+    bool has_recovered; /* on this link it said that its gate is */
+    bool must_recount;  /* when it says on this link that it is gated */
     struct rlog_position position;
     struct rlog_outgoing out;
 };
@@ -90,19 +90,19 @@ struct rlog_incoming {
     uint64_t written;
 };
 
-struct rlog_gate {
-    bool is_closed;
+struct rlog_recovery {
+    bool is_active;
     bool is_strict;  /* only having everything again opens it */
     uint64_t target; /* opens when committed and synced up to here; 0 = not known */
     uint64_t target_term; /* of the leader that it is from */
     uint64_t deadline_ms; /* grace; UINT64_MAX = none */
     uint64_t heard_ms;    /* of a leader */
-    uint64_t told_ms;
-    uint64_t told_index; /* what the peers know of us */
-    uint64_t told_term;
+    uint64_t reported_ms;
+    uint64_t reported_index; /* what the peers know of us */
+    uint64_t reported_term;
 };
 
-struct rlog_fast {
+struct rlog_fast_election {
     uint64_t until_ms; /* 0: not under way */
     uint64_t next_ms;
     uint32_t tries_left;
@@ -110,10 +110,10 @@ struct rlog_fast {
     uint64_t leader; /* that is gone */
 };
 
-enum rlog_handover {
-    RLOG_HANDOVER_NONE,
-    RLOG_HANDOVER_DRAINING, /* no submits until the target has everything */
-    RLOG_HANDOVER_SENT,     /* TimeoutNow is on its way */
+enum rlog_transfer {
+    RLOG_TRANSFER_NONE,
+    RLOG_TRANSFER_DRAINING, /* no submits until the target has everything */
+    RLOG_TRANSFER_SENT,     /* TimeoutNow is on its way */
 };
 
 struct rlog {
@@ -135,46 +135,47 @@ struct rlog {
     uint64_t position; /* records appended */
     uint64_t written_position;
     uint64_t synced_position;
-    uint64_t asked_position; /* a sync up to here was asked for */
-    uint64_t sync_at_ms;     /* background sync is due; UINT64_MAX = none */
-    uint64_t stored;         /* reported to the library */
+    uint64_t sync_requested_position; /* a sync up to here was asked for */
+    uint64_t sync_at_ms;              /* background sync is due; UINT64_MAX = none */
+    uint64_t stored;                  /* reported to the library */
     uint64_t synced;
     uint64_t commit; /* never goes back, unlike the library's (G5) */
     uint64_t applied;
-    uint64_t chain;
-    uint64_t chain_from;          /* the oldest index that chains may have */
-    uint64_t chains[RLOG_CHAINS]; /* of the newest indexes, at index % RLOG_CHAINS */
+    uint64_t applied_hash;
+    uint64_t applied_hash_from; /* the oldest index that chains may have */
+    uint64_t applied_hashes
+        [RLOG_APPLIED_HASHES]; /* of the newest indexes, at index % RLOG_APPLIED_HASHES */
     struct rlog_snapshot_meta snapshot; /* index 0 = none */
     struct rlog_members members;        /* latest applied */
     uint64_t members_index;
     bool has_more_to_apply;
 
     /* Told by role_cb. */
-    enum rlog_role told_role;
-    uint64_t told_term;
-    uint64_t told_leader;
+    enum rlog_role reported_role;
+    uint64_t reported_term;
+    uint64_t reported_leader;
 
-    uint64_t leader_stamp_ms; /* of the leader's newest AppendEntries, sent back */
+    uint64_t leader_timestamp_ms; /* of the leader's newest AppendEntries, sent back */
     uint64_t leader_heard_ms;
     uint64_t fired_ms;        /* last TIMEOUT */
     uint64_t listen_until_ms; /* after it stood still: no silence counts before */
     /* The disk, as it was when it was last looked at. */
-    uint64_t looked_ms;
-    uint64_t ill_since_ms; /* full or slow; 0 = it is not */
+    uint64_t health_checked_ms;
+    uint64_t unhealthy_since_ms; /* full or slow; 0 = it is not */
     uint64_t slow_until_ms;
     uint64_t slow_ms;
     bool is_full;
     struct rlog_peer peers[RLOG_PEERS_MAX];
-    struct rlog_gate gate;
-    struct rlog_fast fast;
-    enum rlog_handover handover;
-    uint64_t handover_target;
-    uint64_t handover_until_ms;
+    struct rlog_recovery recovery;
+    struct rlog_fast_election fast;
+    enum rlog_transfer transfer;
+    uint64_t transfer_target;
+    uint64_t transfer_until_ms;
 
     /* Snapshots. */
-    bool is_taking; /* a local one is begun */
-    bool is_taking_finished;
-    struct rlog_snapshot_meta taking;
+    bool is_presettled; /* a local one is begun */
+    bool is_presettled_finished;
+    struct rlog_snapshot_meta presettled;
     bool is_installing;
     bool is_restoring; /* installed on the disk; the user's state is not yet */
     struct raft_configuration install_configuration;
@@ -187,7 +188,7 @@ struct rlog {
     struct rlog_entry *in_entries;   /* RLOG_WIRE_ENTRIES_MAX */
     struct raft_entry *raft_entries; /* the same number */
     struct rlog_entry *send_entries; /* RLOG_INFLIGHT_ENTRIES */
-    struct bytes head;
+    struct bytes header;
 };
 
 /* Where an event's entries come from, for carrying out its update. */
@@ -196,14 +197,14 @@ struct rlog_source {
     const struct rlog_entry *entries;      /* in the same order */
     bool is_stale;                         /* the message was of an older term (G1) */
     bool is_submit;
-    bool is_unasked;    /* no peer has sent the message, so none gets its answer */
+    bool is_synthetic;  /* no peer has sent the message, so none gets its answer */
     uint64_t rejecting; /* the peer whose rejection this is, or 0 */
 };
 
 /* ---- what the files offer each other ---- */
 
 /* rlog.c */
-void rlog_fatal(struct rlog *r, enum status why, const char *what);
+void rlog_fatal(struct rlog *r, enum status reason, const char *what);
 uint64_t rlog_random(struct rlog *r, uint64_t below);        /* 0..below-1 */
 uint64_t rlog_term_of(const struct rlog *r, uint64_t index); /* log or snapshot, or 0 */
 uint64_t rlog_last_term(const struct rlog *r);
@@ -214,7 +215,7 @@ uint64_t rlog_known_leader(const struct rlog *r);
 /* The row of a peer; a new one when it has none. */
 struct rlog_peer *rlog_peer(struct rlog *r, uint64_t id);
 struct rlog_peer *rlog_peer_find(struct rlog *r, uint64_t id); /* or NULL */
-const struct rlog_peer *rlog_peer_look(const struct rlog *r, uint64_t id);
+const struct rlog_peer *rlog_peer_find_const(const struct rlog *r, uint64_t id);
 
 /* heap.c: the aborting heap, and a payload "allocation" of RLOG_NO_PAYLOAD_BYTES zeros
  * that frees to nothing. */
@@ -234,7 +235,7 @@ rlog_report_change(struct rlog *r, uint64_t index, const struct rlog_members *me
 /* The entry at index with a reference of its blob; false after rlog_fatal(). */
 bool rlog_load_entry(struct rlog *r, uint64_t index, struct rlog_entry *ret_entry);
 /* The state is that of a snapshot: its chain goes on from there. */
-void rlog_chain_reset(struct rlog *r, uint64_t index, uint64_t chain);
+void rlog_applied_hash_reset(struct rlog *r, uint64_t index, uint64_t applied_hash);
 
 /* rlog_store.c */
 void rlog_store_entries(struct rlog *r,
@@ -242,7 +243,7 @@ void rlog_store_entries(struct rlog *r,
                         const struct rlog_entry *entries,
                         uint32_t count);
 void rlog_report_stored(struct rlog *r);
-void rlog_ask_sync(struct rlog *r);
+void rlog_request_sync(struct rlog *r);
 void rlog_tick_sync(struct rlog *r);
 /* What holds whenever a call ends, asserted: no more is synced than written, and no more
  * written than appended; no peer has confirmed more than it was sent. */
@@ -257,7 +258,7 @@ void rlog_send_frame(struct rlog *r,
                      enum rlog_frame_kind kind,
                      const struct rlog_entry *entries,
                      uint32_t count);
-void rlog_pump(struct rlog *r, struct rlog_peer *p);
+void rlog_send_pending(struct rlog *r, struct rlog_peer *p);
 void rlog_reset_cursors(struct rlog *r);
 void rlog_send_heartbeat(struct rlog *r, struct rlog_peer *p);
 void rlog_send_result(struct rlog *r, uint64_t peer, uint64_t last_log_index);
@@ -266,17 +267,17 @@ void rlog_send_result(struct rlog *r, uint64_t peer, uint64_t last_log_index);
 /* Asks all members for an answer now. */
 void rlog_round(struct rlog *r, uint64_t now_ms);
 void rlog_submit_barrier(struct rlog *r);
-void rlog_tick_handover(struct rlog *r);
+void rlog_tick_transfer(struct rlog *r);
 /* The connected voter that would lead best, those with a good disk before others; 0:
  * none. wanted: that one only, if not 0. */
 uint64_t rlog_choose_target(const struct rlog *r, uint64_t wanted);
 
 /* rlog_disk_health.c */
-void rlog_look_at_disk(struct rlog *r);
+void rlog_check_disk(struct rlog *r);
 bool rlog_is_slow(const struct rlog *r);
 
 /* rlog_elect.c */
-void rlog_note_time(struct rlog *r, uint64_t now_ms);
+void rlog_update_time(struct rlog *r, uint64_t now_ms);
 void rlog_fire_timeout(struct rlog *r);
 void rlog_tick_election(struct rlog *r);
 uint64_t rlog_election_deadline(const struct rlog *r);
@@ -284,26 +285,26 @@ void rlog_fast_start(struct rlog *r, uint64_t wait_ms, uint32_t tries);
 void rlog_fast_stop(struct rlog *r);
 void rlog_fast_heard(struct rlog *r, uint64_t peer);
 /* A pre-vote was asked from us, or refused to us. */
-void rlog_fast_asked(struct rlog *r);
+void rlog_fast_on_prevote(struct rlog *r);
 void rlog_fast_refused(struct rlog *r);
 void rlog_fast_boot(struct rlog *r); /* a peer's position came */
 
 /* rlog_recovery.c */
 /* Raises the term of a start that must; false after rlog_fatal(). */
 bool rlog_raise_term(struct rlog *r, uint64_t *term, uint64_t *vote);
-void rlog_gate_close(struct rlog *r);
-bool rlog_gate_may_stand(struct rlog *r);
-bool rlog_gate_may_vote(struct rlog *r, uint64_t last_term, uint64_t last_index);
+void rlog_recovery_begin(struct rlog *r);
+bool rlog_recovery_may_stand(struct rlog *r);
+bool rlog_recovery_may_vote(struct rlog *r, uint64_t last_term, uint64_t last_index);
 /* It votes, gate closed, and has not heard of a leader for an election timeout. */
-bool rlog_gate_misses_leader(const struct rlog *r);
+bool rlog_recovery_misses_leader(const struct rlog *r);
 /* An AppendEntries of a leader came, of our term. */
-void rlog_gate_heard(struct rlog *r, uint64_t peer, uint64_t term);
-void rlog_gate_check(struct rlog *r);
-void rlog_tick_gate(struct rlog *r);
-void rlog_gate_position(struct rlog *r,
-                        struct rlog_peer *p,
-                        const struct rlog_position *position);
-void rlog_tell_position(struct rlog *r, uint64_t peer, bool is_answer);
+void rlog_recovery_heard(struct rlog *r, uint64_t peer, uint64_t term);
+void rlog_recovery_check(struct rlog *r);
+void rlog_tick_recovery(struct rlog *r);
+void rlog_recovery_position(struct rlog *r,
+                            struct rlog_peer *p,
+                            const struct rlog_position *position);
+void rlog_send_position(struct rlog *r, uint64_t peer, bool is_reply);
 
 /* rlog_snapshot.c */
 void rlog_install_begin(struct rlog *r, struct raft_update *u);
@@ -320,9 +321,9 @@ void rlog_receive_chunk(struct rlog *r,
 void rlog_offer_start(struct rlog *r, struct rlog_peer *p, uint64_t index);
 void rlog_offer_stop(struct rlog *r, struct rlog_peer *p);
 void rlog_offer_stop_all(struct rlog *r);
-void rlog_offer_answered(struct rlog *r,
-                         struct rlog_peer *p,
-                         const struct rlog_snapshot_ack *ack);
+void rlog_offer_replied(struct rlog *r,
+                        struct rlog_peer *p,
+                        const struct rlog_snapshot_ack *ack);
 void rlog_offer_resume(struct rlog *r, struct rlog_peer *p); /* the link is back */
 void rlog_tick_offers(struct rlog *r);
 uint64_t rlog_offer_deadline(const struct rlog *r);

@@ -12,7 +12,7 @@
 #define MEMBERS_FORMAT 1
 
 static bool
-address_is_good(const char *address)
+address_is_valid(const char *address)
 {
     size_t size = strnlen(address, sizeof((struct rlog_member *)0)->address);
     return size > 0 && size < sizeof((struct rlog_member *)0)->address;
@@ -25,7 +25,7 @@ rlog_members_check(const struct rlog_members *m)
         return ST_INVALID;
     for (uint32_t i = 0; i < m->count; i++) {
         const struct rlog_member *a = &m->members[i];
-        if (a->id == 0 || !address_is_good(a->address))
+        if (a->id == 0 || !address_is_valid(a->address))
             return ST_INVALID;
         if (i > 0 && m->members[i - 1].id >= a->id)
             return ST_INVALID;

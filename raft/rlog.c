@@ -11,14 +11,14 @@
 #include <string.h>
 
 void
-rlog_fatal(struct rlog *r, enum status why, const char *what)
+rlog_fatal(struct rlog *r, enum status reason, const char *what)
 {
     if (r->is_stopped)
         return;
     r->is_stopped = true;
-    r->open_status = why;
+    r->open_status = reason;
     if (!r->is_opening)
-        r->callbacks.fatal_cb(r->callbacks.ctx, why, what);
+        r->callbacks.fatal_cb(r->callbacks.ctx, reason, what);
 }
 
 uint64_t
@@ -61,7 +61,7 @@ rlog_known_leader(const struct rlog *r)
 }
 
 const struct rlog_peer *
-rlog_peer_look(const struct rlog *r, uint64_t id)
+rlog_peer_find_const(const struct rlog *r, uint64_t id)
 {
     for (int i = 0; i < RLOG_PEERS_MAX; i++)
         if (r->peers[i].id == id)
@@ -72,7 +72,7 @@ rlog_peer_look(const struct rlog *r, uint64_t id)
 struct rlog_peer *
 rlog_peer_find(struct rlog *r, uint64_t id)
 {
-    const struct rlog_peer *p = rlog_peer_look(r, id);
+    const struct rlog_peer *p = rlog_peer_find_const(r, id);
     return p == NULL ? NULL : &r->peers[p - r->peers];
 }
 
@@ -201,7 +201,7 @@ take_found(struct rlog *r)
     if (r->snapshot.index == 0)
         return;
     r->applied = r->commit = r->snapshot.index;
-    rlog_chain_reset(r, r->snapshot.index, r->snapshot.chain);
+    rlog_applied_hash_reset(r, r->snapshot.index, r->snapshot.applied_hash);
     r->members = r->snapshot.members;
     r->members_index = r->snapshot.members_index;
     r->disk->ops->snapshot_hold(r->disk->ctx, r->snapshot.index);
@@ -233,7 +233,7 @@ open_log(struct rlog *r)
     uint64_t vote = found->vote;
     take_found(r);
     if ((r->options.is_crashed || r->options.is_rejoining) && found->term > 0)
-        rlog_gate_close(r);
+        rlog_recovery_begin(r);
     if (!rlog_raise_term(r, &term, &vote))
         return;
     if (r->snapshot.index != 0) {
@@ -266,7 +266,7 @@ rlog_open(const struct rlog_options *options,
     r->now_ms = now_ms;
     r->random = options->seed;
     r->is_opening = true;
-    r->told_role = RLOG_FOLLOWER;
+    r->reported_role = RLOG_FOLLOWER;
     r->in_entries = mem_calloc(RLOG_WIRE_ENTRIES_MAX, sizeof *r->in_entries);
     r->raft_entries = mem_calloc(RLOG_WIRE_ENTRIES_MAX, sizeof *r->raft_entries);
     r->send_entries = mem_calloc(RLOG_INFLIGHT_ENTRIES, sizeof *r->send_entries);
@@ -294,7 +294,7 @@ rlog_close(struct rlog *r)
         rlog_offer_stop(r, &r->peers[i]);
     if (r->snapshot.index != 0)
         r->disk->ops->snapshot_release(r->disk->ctx, r->snapshot.index);
-    if (r->is_taking)
+    if (r->is_presettled)
         r->disk->ops->snapshot_cancel(r->disk->ctx);
     if (r->incoming.is_active && !r->is_installing)
         r->disk->ops->incoming_cancel(r->disk->ctx);
@@ -303,7 +303,7 @@ rlog_close(struct rlog *r)
     if (r->is_started)
         raft_close(&r->raft, NULL);
     rlog_entries_fini(&r->log);
-    bytes_fini(&r->head);
+    bytes_fini(&r->header);
     mem_free(r->in_entries);
     mem_free(r->raft_entries);
     mem_free(r->send_entries);
@@ -313,12 +313,12 @@ rlog_close(struct rlog *r)
 void
 rlog_tick(struct rlog *r, uint64_t now_ms)
 {
-    rlog_note_time(r, now_ms);
+    rlog_update_time(r, now_ms);
     if (r->is_stopped)
         return;
     rlog_tick_sync(r);
     rlog_tick_election(r);
-    rlog_tick_gate(r);
+    rlog_tick_recovery(r);
     rlog_tick_offers(r);
     rlog_settle(r);
 }
@@ -337,14 +337,14 @@ rlog_deadline(const struct rlog *r)
     if (r->has_more_to_apply)
         return r->now_ms;
     uint64_t at = earlier(rlog_election_deadline(r), r->sync_at_ms);
-    if (r->handover != RLOG_HANDOVER_NONE)
-        at = earlier(at, r->handover_until_ms);
-    if (r->gate.is_closed)
-        at = earlier(at, earlier(r->gate.deadline_ms,
-                                 r->gate.told_ms + r->options.heartbeat_ms));
+    if (r->transfer != RLOG_TRANSFER_NONE)
+        at = earlier(at, r->transfer_until_ms);
+    if (r->recovery.is_active)
+        at = earlier(at, earlier(r->recovery.deadline_ms,
+                                 r->recovery.reported_ms + r->options.heartbeat_ms));
     at = earlier(at, rlog_offer_deadline(r));
     if (r->disk->ops->health != NULL)
-        at = earlier(at, r->looked_ms + r->options.heartbeat_ms);
+        at = earlier(at, r->health_checked_ms + r->options.heartbeat_ms);
     return at > r->now_ms ? at : r->now_ms;
 }
 
@@ -385,7 +385,7 @@ fill_peers(const struct rlog *r, struct rlog_status *s)
                 out->is_connected = r->peers[j].is_connected;
                 out->is_full = r->peers[j].is_full;
                 out->is_slow = r->peers[j].is_slow;
-                out->is_gated = !r->peers[j].is_open;
+                out->is_recovering = !r->peers[j].has_recovered;
                 out->last_heard_ms = r->peers[j].heard_ms;
             }
         raft_index match = 0;
@@ -414,13 +414,13 @@ rlog_get_status(const struct rlog *r, struct rlog_status *ret_status)
     s.commit_index = r->commit;
     s.applied_index = r->applied;
     s.snapshot_index = r->snapshot.index;
-    s.chain = r->chain;
-    s.is_gated = r->gate.is_closed;
-    s.is_rejoining = r->gate.is_closed && r->gate.is_strict;
-    s.is_transferring = r->handover != RLOG_HANDOVER_NONE;
+    s.applied_hash = r->applied_hash;
+    s.is_recovering = r->recovery.is_active;
+    s.is_rejoining = r->recovery.is_active && r->recovery.is_strict;
+    s.is_transferring = r->transfer != RLOG_TRANSFER_NONE;
     s.is_full = r->is_full;
     s.is_slow = rlog_is_slow(r);
-    s.has_room = rlog_has_room(r);
+    s.has_capacity = rlog_has_capacity(r);
     s.majority_heard_ms = s.role == RLOG_LEADER ? majority_heard(r) : 0;
     fill_peers(r, &s);
     *ret_status = s;
@@ -455,7 +455,7 @@ rlog_newest_members(const struct rlog *r, struct rlog_members *ret_members)
 }
 
 uint64_t
-rlog_members_stamp(const struct rlog *r)
+rlog_members_generation(const struct rlog *r)
 {
     uint64_t index = newest_members_index(r);
     return rlog_term_of(r, index) << 40 ^ index;

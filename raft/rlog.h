@@ -53,7 +53,7 @@ rlog_payload(const struct rlog_entry *e)
  * what it keeps. */
 struct rlog_frame {
     uint8_t kind; /* enum rlog_frame_kind, raft/wire.h: 1..31 */
-    struct slice head;
+    struct slice header;
     const struct rlog_entry *entries;
     uint32_t count;
 };
@@ -82,7 +82,7 @@ struct rlog_callbacks {
     /* The end: what failed. The caller stops the process (or the simulated node).
      * ST_CONFLICT: what was committed here contradicts the leader's log. ST_CORRUPT:
      * what the disk has is damaged. Any other error of the disk ends here, too. */
-    void (*fatal_cb)(void *ctx, enum status why, const char *what);
+    void (*fatal_cb)(void *ctx, enum status reason, const char *what);
     void *ctx;
 };
 
@@ -134,7 +134,7 @@ struct rlog_commit {
 /* A follower of that leader and term applies what it has of it, and need not wait for the next
  * frame of the log. Nothing is sent. To any other node it means nothing. */
 void
-rlog_hear_commit(struct rlog *r, const struct rlog_commit *commit, uint64_t now_ms);
+rlog_learn_commit(struct rlog *r, const struct rlog_commit *commit, uint64_t now_ms);
 /* The link to a peer came up or went down. was_refused: its address refused or reset
  * us, so its process is gone (fast election when it was the leader). */
 void rlog_peer_up(struct rlog *r, uint64_t peer, uint64_t now_ms);
@@ -182,7 +182,7 @@ uint64_t rlog_members_committed(const struct rlog *r);
  * entry; 0: a node that joins has none yet. */
 uint64_t rlog_newest_members(const struct rlog *r, struct rlog_members *ret_members);
 /* Another number whenever that is another entry. */
-uint64_t rlog_members_stamp(const struct rlog *r);
+uint64_t rlog_members_generation(const struct rlog *r);
 /* The newest ones of what was found at open, committed or not. ST_NOTFOUND: there are
  * none. */
 enum status rlog_found_members(const struct rlog_disk *disk,
@@ -199,7 +199,7 @@ enum status rlog_change_members(struct rlog *r,
 bool rlog_is_new(const struct rlog *r);
 /* The cluster has more than a new node, so it may be a voter that lost its disk: from
  * now on it is gated as one that rejoins. False: it is not new any more. */
-bool rlog_distrust(struct rlog *r);
+bool rlog_mark_empty(struct rlog *r);
 
 /* ---- snapshots ---- */
 
@@ -209,7 +209,7 @@ bool rlog_distrust(struct rlog *r);
  * stored here yet; ST_EXISTS: there is one at this index. The log is trimmed when the
  * disk says that it is durable. */
 enum status rlog_snapshot_begin(struct rlog *r, uint64_t *ret_index) MUST_USE;
-void rlog_snapshot_write(struct rlog *r, struct blob *piece);
+void rlog_snapshot_write(struct rlog *r, struct blob *chunk);
 void rlog_snapshot_finish(struct rlog *r);
 void rlog_snapshot_cancel(struct rlog *r);
 bool rlog_snapshot_is_running(const struct rlog *r); /* begun, not yet stored or gone */
@@ -220,7 +220,7 @@ uint64_t rlog_snapshot_backlog_bytes(const struct rlog *r);
 enum status rlog_snapshot_read(struct rlog *r,
                                uint64_t offset,
                                size_t max,
-                               struct blob **ret_piece) MUST_USE;
+                               struct blob **ret_chunk) MUST_USE;
 uint64_t rlog_snapshot_bytes(const struct rlog *r); /* the size of the image */
 /* What restore_cb was asked for is done, or has failed. */
 void rlog_restored(struct rlog *r, enum status st, uint64_t now_ms);
@@ -230,17 +230,17 @@ void rlog_restored(struct rlog *r, enum status st, uint64_t now_ms);
 /* Bytes of the entries since the snapshot, with the records' heads; and of all that are
  * kept, also from before it. */
 uint64_t rlog_log_bytes(const struct rlog *r);
-uint64_t rlog_kept_bytes(const struct rlog *r);
+uint64_t rlog_retained_bytes(const struct rlog *r);
 bool rlog_is_full(const struct rlog *r); /* this node's own disk */
 /* How long it was at one write or sync when that was a second or more, lately; else 0.
  */
 uint64_t rlog_slow_ms(const struct rlog *r);
 /* The disk counts as slow because of a write of the caller's, which has taken so long. */
-void rlog_note_slow(struct rlog *r, uint64_t busy_ms);
+void rlog_report_slow(struct rlog *r, uint64_t busy_ms);
 /* Leader: may the log grow? Every answer of a follower says whether its disk is full.
  * False when a voter is known to be full and those that are connected and not full are
  * no majority: then only what makes room should be submitted. */
-bool rlog_has_room(const struct rlog *r);
+bool rlog_has_capacity(const struct rlog *r);
 
 /* ---- what is so ---- */
 
@@ -250,7 +250,7 @@ struct rlog_peer_status {
     bool is_connected;
     bool is_full; /* leader: of its disk, as it says */
     bool is_slow;
-    bool is_gated;        /* or it has not said yet that it is not */
+    bool is_recovering;   /* or it has not said yet that it is not */
     uint64_t match_index; /* leader: what it is known to have stored */
     /* Leader: when the newest round that it answered was sent. */
     uint64_t last_heard_ms;
@@ -267,13 +267,13 @@ struct rlog_status {
     uint64_t commit_index;
     uint64_t applied_index;
     uint64_t snapshot_index;
-    uint64_t chain; /* up to applied_index */
-    bool is_gated;
+    uint64_t applied_hash; /* up to applied_index */
+    bool is_recovering;
     bool is_rejoining; /* gated, and without grace or relaxation */
     bool is_transferring;
-    bool is_full;  /* its disk */
-    bool is_slow;  /* so is, or was a while ago */
-    bool has_room; /* leader: rlog_has_room() */
+    bool is_full;      /* its disk */
+    bool is_slow;      /* so is, or was a while ago */
+    bool has_capacity; /* leader: rlog_has_capacity() */
     /* Leader: when the newest round was sent that a majority (with itself) answered;
      * far ahead of any time when it is one alone. */
     uint64_t majority_heard_ms;
@@ -290,10 +290,11 @@ uint64_t rlog_applied(const struct rlog *r); /* status.applied_index */
 
 /* The chain: a checksum over index, term, type and payload of every entry that was
  * applied, in order. Two nodes whose chains are equal at one index applied the same up to
- * it; two that differ at one differ at every later one. The newest RLOG_CHAINS are kept,
+ * it; two that differ at one differ at every later one. The newest RLOG_APPLIED_HASHES are kept,
  * so that nodes that are not equally far can compare. False: the entry is not applied
  * yet, or was too long ago. */
-#define RLOG_CHAINS 4096
-bool rlog_chain_at(const struct rlog *r, uint64_t index, uint64_t *ret_chain);
+#define RLOG_APPLIED_HASHES 4096
+bool
+rlog_applied_hash_at(const struct rlog *r, uint64_t index, uint64_t *ret_applied_hash);
 
 #endif

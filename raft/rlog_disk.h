@@ -27,7 +27,7 @@
 struct rlog_snapshot_meta {
     uint64_t index; /* last entry in it; 0 = there is no snapshot */
     uint64_t term;
-    uint64_t chain;              /* rlog_status.chain at index */
+    uint64_t applied_hash;       /* rlog_status.chain at index */
     uint64_t members_index;      /* of the entry that holds members */
     struct rlog_members members; /* last committed configuration at or below index */
     uint64_t size_bytes;         /* of the image; 0 when begun, set when finished */
@@ -84,13 +84,13 @@ struct rlog_disk_ops {
      * which ends in RLOG_SNAPSHOT_STORED or _FAILED, or cancel, which ends it here: no
      * completion of it comes after. An incoming one may run beside it. */
     void (*snapshot_begin)(void *ctx, const struct rlog_snapshot_meta *meta);
-    void (*snapshot_write)(void *ctx, struct blob *piece);
+    void (*snapshot_write)(void *ctx, struct blob *chunk);
     void (*snapshot_finish)(void *ctx);
     void (*snapshot_cancel)(void *ctx);
     uint64_t (*snapshot_backlog)(void *ctx); /* bytes of pieces not yet written */
 
     /* A snapshot from the leader: begin, pieces in order (each [offset, offset + size)
-     * of blob; takes a reference), RLOG_SNAPSHOT_PIECE for each written; finish ends in
+     * of blob; takes a reference), RLOG_SNAPSHOT_CHUNK for each written; finish ends in
      * RLOG_SNAPSHOT_COMPLETE (verified against meta's size and crc, durable, not in
      * force) or _FAILED. cancel forgets it at any time before install, also when
      * there is none; no completion of it comes after. */
@@ -113,7 +113,7 @@ struct rlog_disk_ops {
                                  uint64_t index,
                                  uint64_t offset,
                                  size_t max,
-                                 struct blob **ret_piece);
+                                 struct blob **ret_chunk);
     /* Keeps a snapshot readable when a newer one comes; counted. */
     void (*snapshot_hold)(void *ctx, uint64_t index);
     void (*snapshot_release)(void *ctx, uint64_t index);
@@ -123,7 +123,7 @@ struct rlog_disk_ops {
     /* The restart gate is open: a machine crash before this start is history, and the
      * next start is gated only if the machine crashes again. Until then every start
      * must be (rlog_options.is_crashed, is_rejoining). May be NULL. */
-    void (*gate_opened)(void *ctx);
+    void (*recovery_done)(void *ctx);
     /* How it does; often asked. NULL: always well. */
     void (*health)(void *ctx, struct rlog_disk_health *ret_health);
 };
@@ -137,7 +137,7 @@ struct rlog_disk {
 enum rlog_snapshot_event {
     RLOG_SNAPSHOT_STORED,    /* local: durable and the newest; meta filled */
     RLOG_SNAPSHOT_FAILED,    /* local: not kept (no room on the disk) */
-    RLOG_SNAPSHOT_PIECE,     /* incoming: written up to bytes */
+    RLOG_SNAPSHOT_CHUNK,     /* incoming: written up to bytes */
     RLOG_SNAPSHOT_COMPLETE,  /* incoming: all there, right and durable */
     RLOG_SNAPSHOT_REFUSED,   /* incoming: wrong size or checksum, or no room; gone */
     RLOG_SNAPSHOT_INSTALLED, /* incoming: in force, the log is empty after it */
@@ -154,6 +154,6 @@ void rlog_on_snapshot(struct rlog *r,
                       uint64_t bytes,
                       uint64_t now_ms);
 /* The disk failed: fatal_cb is called with this; nothing may follow. */
-void rlog_on_failed(struct rlog *r, enum status why, const char *what);
+void rlog_on_failed(struct rlog *r, enum status reason, const char *what);
 
 #endif

@@ -9,27 +9,27 @@
 #define ROUNDS       3
 
 void
-rlog_note_slow(struct rlog *r, uint64_t busy_ms)
+rlog_report_slow(struct rlog *r, uint64_t busy_ms)
 {
     r->slow_until_ms = r->now_ms + SLOW_HOLD_MS;
     r->slow_ms = busy_ms;
 }
 
 void
-rlog_look_at_disk(struct rlog *r)
+rlog_check_disk(struct rlog *r)
 {
     struct rlog_disk_health health = {0};
-    if (r->disk->ops->health == NULL || r->looked_ms == r->now_ms)
+    if (r->disk->ops->health == NULL || r->health_checked_ms == r->now_ms)
         return;
-    r->looked_ms = r->now_ms;
+    r->health_checked_ms = r->now_ms;
     r->disk->ops->health(r->disk->ctx, &health);
     r->is_full = health.is_full;
     if (health.busy_ms >= SLOW_MS)
-        rlog_note_slow(r, health.busy_ms);
+        rlog_report_slow(r, health.busy_ms);
     if (!r->is_full && !rlog_is_slow(r))
-        r->ill_since_ms = 0;
-    else if (r->ill_since_ms == 0)
-        r->ill_since_ms = r->now_ms;
+        r->unhealthy_since_ms = 0;
+    else if (r->unhealthy_since_ms == 0)
+        r->unhealthy_since_ms = r->now_ms;
 }
 
 bool
@@ -45,7 +45,7 @@ rlog_is_slow(const struct rlog *r)
 }
 
 uint64_t
-rlog_kept_bytes(const struct rlog *r)
+rlog_retained_bytes(const struct rlog *r)
 {
     return rlog_entries_bytes(&r->log, r->log.last) -
            rlog_entries_bytes(&r->log, r->log.first - 1);
@@ -58,7 +58,7 @@ rlog_slow_ms(const struct rlog *r)
 }
 
 bool
-rlog_has_room(const struct rlog *r)
+rlog_has_capacity(const struct rlog *r)
 {
     unsigned voters = 0;
     unsigned full = 0;
@@ -67,7 +67,7 @@ rlog_has_room(const struct rlog *r)
         const struct raft_server *s = &r->raft.configuration.servers[i];
         if (s->role != RAFT_VOTER)
             continue;
-        const struct rlog_peer *p = rlog_peer_look(r, s->id);
+        const struct rlog_peer *p = rlog_peer_find_const(r, s->id);
         bool is_self = s->id == r->options.id;
         voters++;
         if (is_self ? r->is_full : p != NULL && p->is_full)
@@ -82,14 +82,14 @@ uint64_t
 rlog_better_leader(const struct rlog *r)
 {
     /* What strikes all at once has been told by all before anybody moves. */
-    if (r->is_stopped || !rlog_is_leader(r) || r->handover != RLOG_HANDOVER_NONE ||
-        r->ill_since_ms == 0 ||
-        r->now_ms < r->ill_since_ms + ROUNDS * r->options.heartbeat_ms)
+    if (r->is_stopped || !rlog_is_leader(r) || r->transfer != RLOG_TRANSFER_NONE ||
+        r->unhealthy_since_ms == 0 ||
+        r->now_ms < r->unhealthy_since_ms + ROUNDS * r->options.heartbeat_ms)
         return 0;
     uint64_t target = rlog_choose_target(r, 0);
-    const struct rlog_peer *p = target == 0 ? NULL : rlog_peer_look(r, target);
+    const struct rlog_peer *p = target == 0 ? NULL : rlog_peer_find_const(r, target);
     raft_index match = 0;
-    bool is_better = p != NULL && p->has_told && !p->is_full && !p->is_slow &&
+    bool is_better = p != NULL && p->has_reported && !p->is_full && !p->is_slow &&
                      raft_match_index(&r->raft, target, &match) == 0 &&
                      match >= r->commit;
     return is_better ? target : 0;

@@ -66,7 +66,7 @@ listen_first(struct rlog *r)
 }
 
 void
-rlog_note_time(struct rlog *r, uint64_t now_ms)
+rlog_update_time(struct rlog *r, uint64_t now_ms)
 {
     /* The library asserts that time does not go back. */
     if (now_ms <= r->now_ms)
@@ -91,7 +91,7 @@ rlog_fire_timeout(struct rlog *r)
 void
 rlog_fast_start(struct rlog *r, uint64_t wait_ms, uint32_t tries)
 {
-    if (r->gate.is_closed && !rlog_gate_may_stand(r))
+    if (r->recovery.is_active && !rlog_recovery_may_stand(r))
         return;
     r->fast.until_ms = r->now_ms + r->options.election_ms;
     r->fast.next_ms = r->now_ms + wait_ms;
@@ -121,7 +121,7 @@ rlog_fast_heard(struct rlog *r, uint64_t peer)
 }
 
 void
-rlog_fast_asked(struct rlog *r)
+rlog_fast_on_prevote(struct rlog *r)
 {
     if (r->raft.state != RAFT_FOLLOWER || rlog_known_leader(r) == 0 ||
         r->fast.until_ms != 0 || r->now_ms < r->listen_until_ms)
@@ -171,7 +171,7 @@ rlog_fast_boot(struct rlog *r)
         if (at->last_term > last_term ||
             (at->last_term == last_term && at->last_index > r->log.last) ||
             (at->last_term == last_term && at->last_index == r->log.last &&
-             s->id < r->options.id && !at->is_gated))
+             s->id < r->options.id && !at->is_recovering))
             return;
     }
     if (is_voter && known + 1 > voters / 2)
@@ -195,7 +195,7 @@ tick_fast(struct rlog *r)
 {
     if (r->fast.until_ms == 0)
         return;
-    if (fast_is_over(r) || !rlog_gate_may_stand(r)) {
+    if (fast_is_over(r) || !rlog_recovery_may_stand(r)) {
         rlog_fast_stop(r);
         return;
     }
@@ -225,7 +225,7 @@ rlog_tick_election(struct rlog *r)
     /* G8: for a node that takes no part the timeout stays in the past for ever. */
     if (r->fired_ms != 0 && r->now_ms < r->fired_ms + RLOG_TIMEOUT_PAUSE_MS)
         return;
-    if (!rlog_is_leader(r) && !rlog_gate_may_stand(r)) {
+    if (!rlog_is_leader(r) && !rlog_recovery_may_stand(r)) {
         r->fired_ms = r->now_ms; /* look again later */
         return;
     }
@@ -246,12 +246,12 @@ rlog_election_deadline(const struct rlog *r)
 void
 rlog_peer_up(struct rlog *r, uint64_t peer, uint64_t now_ms)
 {
-    rlog_note_time(r, now_ms);
+    rlog_update_time(r, now_ms);
     if (r->is_stopped || peer == r->options.id)
         return;
     struct rlog_peer *p = rlog_peer(r, peer);
     p->is_connected = p->must_recount = true;
-    rlog_tell_position(r, peer, false);
+    rlog_send_position(r, peer, false);
     if (rlog_is_leader(r) && rlog_server(r, peer) != NULL) {
         /* So that the peer says at once where it is. */
         rlog_send_heartbeat(r, p);
@@ -265,11 +265,11 @@ rlog_peer_up(struct rlog *r, uint64_t peer, uint64_t now_ms)
 void
 rlog_peer_down(struct rlog *r, uint64_t peer, bool was_refused, uint64_t now_ms)
 {
-    rlog_note_time(r, now_ms);
+    rlog_update_time(r, now_ms);
     if (r->is_stopped || peer == r->options.id)
         return;
     struct rlog_peer *p = rlog_peer(r, peer);
-    p->is_connected = p->is_open = false;
+    p->is_connected = p->has_recovered = false;
     p->must_rewind = true;
     /* The leader's process is gone: its own time-out is all that we would wait for. */
     if (was_refused && r->raft.state == RAFT_FOLLOWER && rlog_known_leader(r) == peer)

@@ -135,14 +135,14 @@ static enum status
 receive_append(struct rlog *r, uint64_t peer, struct blob *frame)
 {
     struct raft_append_entries ae;
-    uint64_t stamp_ms;
-    enum status st = rlog_wire_get_append(frame, &ae, &stamp_ms, r->in_entries);
+    uint64_t timestamp_ms;
+    enum status st = rlog_wire_get_append(frame, &ae, &timestamp_ms, r->in_entries);
     uint64_t term = raft_current_term(&r->raft);
     if (st != ST_OK || !term_is_sane(r, ae.term) ||
         (rlog_is_leader(r) && ae.term == term))
         return ST_INVALID;
     if (ae.term >= term) {
-        r->leader_stamp_ms = stamp_ms;
+        r->leader_timestamp_ms = timestamp_ms;
         r->leader_heard_ms = r->now_ms;
         rlog_fast_heard(r, peer);
     }
@@ -165,7 +165,7 @@ receive_append(struct rlog *r, uint64_t peer, struct blob *frame)
         from = end;
     } while (from < ae.n_entries && !r->is_stopped);
     if (!r->is_stopped && ae.term >= term)
-        rlog_gate_heard(r, peer, ae.term);
+        rlog_recovery_heard(r, peer, ae.term);
     return ST_OK;
 }
 
@@ -185,13 +185,13 @@ bound_rejection(struct rlog *r, uint64_t peer, struct raft_append_entries_result
 }
 
 static void
-note_answer(struct rlog *r,
-            struct rlog_peer *p,
-            const struct raft_append_entries_result *m,
-            uint64_t stamp_ms)
+note_reply(struct rlog *r,
+           struct rlog_peer *p,
+           const struct raft_append_entries_result *m,
+           uint64_t timestamp_ms)
 {
-    if (stamp_ms > p->heard_ms && stamp_ms <= r->now_ms)
-        p->heard_ms = stamp_ms;
+    if (timestamp_ms > p->heard_ms && timestamp_ms <= r->now_ms)
+        p->heard_ms = timestamp_ms;
     if (m->rejected != 0 || m->last_log_index <= p->acked)
         return;
     p->acked = m->last_log_index;
@@ -206,12 +206,12 @@ static enum status
 receive_append_result(struct rlog *r, uint64_t peer, struct slice body)
 {
     struct raft_message m;
-    uint64_t stamp_ms;
+    uint64_t timestamp_ms;
     uint8_t disk;
     memset(&m, 0, sizeof m);
     m.type = RAFT_APPEND_ENTRIES_RESULT;
     struct raft_append_entries_result *result = &m.append_entries_result;
-    if (rlog_wire_get_append_result(body, result, &stamp_ms, &disk) != ST_OK ||
+    if (rlog_wire_get_append_result(body, result, &timestamp_ms, &disk) != ST_OK ||
         !term_is_sane(r, result->term))
         return ST_INVALID;
     if (!rlog_is_leader(r))
@@ -222,21 +222,21 @@ receive_append_result(struct rlog *r, uint64_t peer, struct slice body)
         /* G1: nobody can have stored more of our term than we made. */
         if (result->rejected == 0 && result->last_log_index > r->log.last)
             return ST_INVALID;
-        p->has_told = true;
+        p->has_reported = true;
         p->is_full = (disk & RLOG_WIRE_FULL) != 0;
         p->is_slow = (disk & RLOG_WIRE_SLOW) != 0;
-        note_answer(r, p, result, stamp_ms);
+        note_reply(r, p, result, timestamp_ms);
         if (!bound_rejection(r, peer, result))
             return ST_OK;
         src.rejecting = result->rejected != 0 ? peer : 0;
     }
     feed(r, peer, &m, &src);
-    rlog_pump(r, p);
+    rlog_send_pending(r, p);
     /* AHEAD: probes go back along the log, and may never show the peer an entry of
      * this term. Until one is committed, we also say where our log ends. */
     if (rlog_is_leader(r) && !r->is_stopped &&
         rlog_term_of(r, r->commit) != raft_current_term(&r->raft))
-        rlog_tell_position(r, peer, true);
+        rlog_send_position(r, peer, true);
     return ST_OK;
 }
 
@@ -269,14 +269,14 @@ receive_vote(struct rlog *r, uint64_t peer, struct slice body)
     if (rlog_wire_get_vote(body, &m.request_vote) != ST_OK ||
         !term_is_sane(r, m.request_vote.term) || m.request_vote.candidate_id != peer)
         return ST_INVALID;
-    if (!rlog_gate_may_vote(r, m.request_vote.last_log_term,
-                            m.request_vote.last_log_index))
+    if (!rlog_recovery_may_vote(r, m.request_vote.last_log_term,
+                                m.request_vote.last_log_index))
         return ST_OK;
-    if (rlog_gate_misses_leader(r))
+    if (rlog_recovery_misses_leader(r))
         m.request_vote.disrupt_leader = true;
     feed_vote(r, peer, &m);
     if (m.request_vote.pre_vote && !r->is_stopped)
-        rlog_fast_asked(r);
+        rlog_fast_on_prevote(r);
     return ST_OK;
 }
 
@@ -314,7 +314,7 @@ receive_timeout_now(struct rlog *r, uint64_t peer, struct slice body)
         !term_is_sane(r, m.timeout_now.term))
         return ST_INVALID;
     /* GATE: it is not to lead. */
-    if (r->gate.is_closed)
+    if (r->recovery.is_active)
         return ST_OK;
     feed(r, peer, &m, NULL);
     return ST_OK;
@@ -331,7 +331,7 @@ receive_position(struct rlog *r, uint64_t peer, struct slice body)
         contradicts_snapshot(r, position.last_index, position.last_term))
         rlog_fatal(r, ST_CONFLICT, snapshot_conflict);
     else
-        rlog_gate_position(r, rlog_peer(r, peer), &position);
+        rlog_recovery_position(r, rlog_peer(r, peer), &position);
     return ST_OK;
 }
 
@@ -363,7 +363,7 @@ receive_snapshot_ack(struct rlog *r, uint64_t peer, struct slice body)
     struct rlog_snapshot_ack ack;
     if (rlog_wire_get_snapshot_ack(body, &ack) != ST_OK)
         return ST_INVALID;
-    rlog_offer_answered(r, rlog_peer(r, peer), &ack);
+    rlog_offer_replied(r, rlog_peer(r, peer), &ack);
     return ST_OK;
 }
 
@@ -398,7 +398,7 @@ enum status
 rlog_receive(
     struct rlog *r, uint64_t peer, uint8_t kind, struct blob *frame, uint64_t now_ms)
 {
-    rlog_note_time(r, now_ms);
+    rlog_update_time(r, now_ms);
     if (r->is_stopped)
         return ST_CLOSED;
     if (peer == 0 || peer == r->options.id)
@@ -411,9 +411,9 @@ rlog_receive(
 /* HEARD_COMMIT: a log that ends with an entry of the leader's term is the leader's up to there. So
  * this is the heartbeat that the leader would send, and the library does the rest. */
 void
-rlog_hear_commit(struct rlog *r, const struct rlog_commit *commit, uint64_t now_ms)
+rlog_learn_commit(struct rlog *r, const struct rlog_commit *commit, uint64_t now_ms)
 {
-    rlog_note_time(r, now_ms);
+    rlog_update_time(r, now_ms);
     uint64_t index = commit->index < r->stored ? commit->index : r->stored;
     if (r->is_stopped || r->is_installing || index <= r->commit || rlog_is_leader(r) ||
         commit->term != raft_current_term(&r->raft) ||
@@ -426,6 +426,6 @@ rlog_hear_commit(struct rlog *r, const struct rlog_commit *commit, uint64_t now_
     m.append_entries.term = m.append_entries.prev_log_term = commit->term;
     m.append_entries.prev_log_index = r->log.last;
     m.append_entries.leader_commit = index;
-    feed(r, commit->leader, &m, &(struct rlog_source){.is_unasked = true});
+    feed(r, commit->leader, &m, &(struct rlog_source){.is_synthetic = true});
     rlog_settle(r);
 }

@@ -20,19 +20,19 @@
 static void
 extend_grace(struct rlog *r)
 {
-    if (r->options.grace_ms != 0 && !r->gate.is_strict)
-        r->gate.deadline_ms = r->now_ms + r->options.grace_ms;
+    if (r->options.grace_ms != 0 && !r->recovery.is_strict)
+        r->recovery.deadline_ms = r->now_ms + r->options.grace_ms;
 }
 
 void
-rlog_gate_close(struct rlog *r)
+rlog_recovery_begin(struct rlog *r)
 {
-    r->gate.is_closed = true;
-    r->gate.is_strict = r->options.is_rejoining;
-    r->gate.target = r->gate.target_term = 0;
-    r->gate.deadline_ms = UINT64_MAX;
+    r->recovery.is_active = true;
+    r->recovery.is_strict = r->options.is_rejoining;
+    r->recovery.target = r->recovery.target_term = 0;
+    r->recovery.deadline_ms = UINT64_MAX;
     extend_grace(r);
-    r->gate.told_ms = r->now_ms;
+    r->recovery.reported_ms = r->now_ms;
 }
 
 uint64_t
@@ -49,17 +49,17 @@ rlog_is_new(const struct rlog *r)
 }
 
 bool
-rlog_distrust(struct rlog *r)
+rlog_mark_empty(struct rlog *r)
 {
     if (!rlog_is_new(r))
         return false;
     r->options.is_rejoining = true;
-    rlog_gate_close(r);
+    rlog_recovery_begin(r);
     return true;
 }
 
 static bool
-as_good(uint64_t term, uint64_t index, uint64_t than_term, uint64_t than_index)
+as_valid(uint64_t term, uint64_t index, uint64_t than_term, uint64_t than_index)
 {
     return term > than_term || (term == than_term && index >= than_index);
 }
@@ -73,7 +73,7 @@ best_of_all(struct rlog *r, uint64_t *ret_term, uint64_t *ret_index)
     uint64_t term = rlog_last_term(r);
     uint64_t index = r->log.last;
     bool has_voters = false;
-    if (r->gate.is_strict)
+    if (r->recovery.is_strict)
         return false;
     for (unsigned i = 0; i < r->raft.configuration.n; i++) {
         const struct raft_server *s = &r->raft.configuration.servers[i];
@@ -85,7 +85,7 @@ best_of_all(struct rlog *r, uint64_t *ret_term, uint64_t *ret_index)
         const struct rlog_peer *p = rlog_peer_find(r, s->id);
         if (p == NULL || !p->has_position)
             return false;
-        if (!as_good(term, index, p->position.last_term, p->position.last_index)) {
+        if (!as_valid(term, index, p->position.last_term, p->position.last_index)) {
             term = p->position.last_term;
             index = p->position.last_index;
         }
@@ -96,29 +96,31 @@ best_of_all(struct rlog *r, uint64_t *ret_term, uint64_t *ret_index)
 }
 
 bool
-rlog_gate_may_vote(struct rlog *r, uint64_t last_term, uint64_t last_index)
+rlog_recovery_may_vote(struct rlog *r, uint64_t last_term, uint64_t last_index)
 {
     uint64_t term;
     uint64_t index;
-    if (!r->gate.is_closed)
+    if (!r->recovery.is_active)
         return true;
-    return best_of_all(r, &term, &index) && as_good(last_term, last_index, term, index);
+    return best_of_all(r, &term, &index) &&
+           as_valid(last_term, last_index, term, index);
 }
 
 /* The library's own timer, which would forget a silent leader, does not fire while the
  * gate is closed: without this a leader that was heard once and is gone would keep the
  * node from voting until the grace has passed. */
 bool
-rlog_gate_misses_leader(const struct rlog *r)
+rlog_recovery_misses_leader(const struct rlog *r)
 {
-    return r->gate.is_closed && r->now_ms - r->gate.heard_ms >= r->options.election_ms;
+    return r->recovery.is_active &&
+           r->now_ms - r->recovery.heard_ms >= r->options.election_ms;
 }
 
 bool
-rlog_gate_may_stand(struct rlog *r)
+rlog_recovery_may_stand(struct rlog *r)
 {
     /* A candidate shows what it has stored. */
-    return rlog_gate_may_vote(r, rlog_term_of(r, r->stored), r->stored);
+    return rlog_recovery_may_vote(r, rlog_term_of(r, r->stored), r->stored);
 }
 
 /* GATE_TERM, GATE_END: the target is where the leader's log ended when it said so,
@@ -128,57 +130,58 @@ rlog_gate_may_stand(struct rlog *r)
  * would not do: it is low before an entry of its own is committed, and later it can be
  * below what we have lost. */
 void
-rlog_gate_heard(struct rlog *r, uint64_t peer, uint64_t term)
+rlog_recovery_heard(struct rlog *r, uint64_t peer, uint64_t term)
 {
     const struct rlog_peer *leader = rlog_peer_find(r, peer);
     uint64_t target = 0;
-    if (!r->gate.is_closed)
+    if (!r->recovery.is_active)
         return;
     extend_grace(r);
-    r->gate.heard_ms = r->now_ms;
+    r->recovery.heard_ms = r->now_ms;
     if (leader != NULL && leader->has_position && leader->position.last_term == term)
         target = leader->position.last_index;
-    if (target == 0 || r->gate.target_term == term)
+    if (target == 0 || r->recovery.target_term == term)
         return;
-    r->gate.target = target;
-    r->gate.target_term = term;
+    r->recovery.target = target;
+    r->recovery.target_term = term;
 }
 
 static void
-open_gate(struct rlog *r)
+finish_recovery(struct rlog *r)
 {
-    r->gate.is_closed = false;
-    if (r->disk->ops->gate_opened != NULL)
-        r->disk->ops->gate_opened(r->disk->ctx);
+    r->recovery.is_active = false;
+    if (r->disk->ops->recovery_done != NULL)
+        r->disk->ops->recovery_done(r->disk->ctx);
 }
 
 void
-rlog_gate_check(struct rlog *r)
+rlog_recovery_check(struct rlog *r)
 {
-    if (!r->gate.is_closed || r->is_installing)
+    if (!r->recovery.is_active || r->is_installing)
         return;
     /* Elected through the relaxed rule: the first commit of the own term opens it. */
     if (rlog_is_leader(r) && rlog_term_of(r, r->commit) == raft_current_term(&r->raft))
-        r->gate.target = r->commit;
-    if (r->gate.target == 0 || r->commit < r->gate.target || r->synced < r->gate.target)
+        r->recovery.target = r->commit;
+    if (r->recovery.target == 0 || r->commit < r->recovery.target ||
+        r->synced < r->recovery.target)
         return;
-    open_gate(r);
+    finish_recovery(r);
     for (int i = 0; i < RLOG_PEERS_MAX; i++)
         if (r->peers[i].is_connected)
-            rlog_tell_position(r, r->peers[i].id, false);
+            rlog_send_position(r, r->peers[i].id, false);
 }
 
 void
-rlog_tell_position(struct rlog *r, uint64_t peer, bool is_answer)
+rlog_send_position(struct rlog *r, uint64_t peer, bool is_reply)
 {
     struct rlog_position position = {
         .last_term = rlog_last_term(r),
         .last_index = r->log.last,
-        .is_gated = r->gate.is_closed,
-        .is_answer = is_answer,
+        .is_recovering = r->recovery.is_active,
+        .is_reply = is_reply,
     };
-    bytes_clear(&r->head);
-    rlog_wire_put_position(&r->head, &position);
+    bytes_clear(&r->header);
+    rlog_wire_put_position(&r->header, &position);
     rlog_send_frame(r, peer, RLOG_FRAME_POSITION, NULL, 0);
 }
 
@@ -190,36 +193,37 @@ tell_as_stand_by(struct rlog *r)
     const struct raft_server *self = rlog_server(r, r->options.id);
     const struct rlog_peer *leader = rlog_peer_find(r, rlog_known_leader(r));
     if (self == NULL || self->role == RAFT_VOTER || leader == NULL ||
-        !leader->is_connected || r->now_ms < r->gate.told_ms + r->options.election_ms)
+        !leader->is_connected ||
+        r->now_ms < r->recovery.reported_ms + r->options.election_ms)
         return;
-    r->gate.told_ms = r->now_ms;
-    rlog_tell_position(r, leader->id, false);
+    r->recovery.reported_ms = r->now_ms;
+    rlog_send_position(r, leader->id, false);
 }
 
 void
-rlog_tick_gate(struct rlog *r)
+rlog_tick_recovery(struct rlog *r)
 {
-    if (!r->gate.is_closed) {
+    if (!r->recovery.is_active) {
         tell_as_stand_by(r);
         return;
     }
-    if (r->now_ms >= r->gate.deadline_ms) {
-        open_gate(r);
+    if (r->now_ms >= r->recovery.deadline_ms) {
+        finish_recovery(r);
         return;
     }
-    if (r->now_ms < r->gate.told_ms + r->options.heartbeat_ms)
+    if (r->now_ms < r->recovery.reported_ms + r->options.heartbeat_ms)
         return;
-    bool is_changed =
-        r->gate.told_index != r->log.last || r->gate.told_term != rlog_last_term(r);
+    bool is_changed = r->recovery.reported_index != r->log.last ||
+                      r->recovery.reported_term != rlog_last_term(r);
     uint64_t leader = rlog_known_leader(r); /* its answer is waited for */
-    r->gate.told_ms = r->now_ms;
+    r->recovery.reported_ms = r->now_ms;
     for (int i = 0; i < RLOG_PEERS_MAX; i++) {
         const struct rlog_peer *p = &r->peers[i];
         if (p->is_connected && (is_changed || !p->has_position || p->id == leader))
-            rlog_tell_position(r, p->id, false);
+            rlog_send_position(r, p->id, false);
     }
-    r->gate.told_index = r->log.last;
-    r->gate.told_term = rlog_last_term(r);
+    r->recovery.reported_index = r->log.last;
+    r->recovery.reported_term = rlog_last_term(r);
 }
 
 enum status
@@ -319,8 +323,8 @@ static void
 recount(struct rlog *r, struct rlog_peer *p)
 {
     raft_index match = 0;
-    bool is_back = p->position.is_gated && p->must_recount;
-    if (p->position.is_gated)
+    bool is_back = p->position.is_recovering && p->must_recount;
+    if (p->position.is_recovering)
         p->must_recount = false;
     if (!rlog_is_leader(r) || raft_match_index(&r->raft, p->id, &match) != 0 ||
         match == 0 || (p->position.last_index >= match && !is_back))
@@ -332,15 +336,15 @@ recount(struct rlog *r, struct rlog_peer *p)
 }
 
 void
-rlog_gate_position(struct rlog *r,
-                   struct rlog_peer *p,
-                   const struct rlog_position *position)
+rlog_recovery_position(struct rlog *r,
+                       struct rlog_peer *p,
+                       const struct rlog_position *position)
 {
     p->has_position = true;
-    p->is_open = !position->is_gated;
+    p->has_recovered = !position->is_recovering;
     p->position = *position;
     recount(r, p);
-    if (position->is_gated && !position->is_answer)
-        rlog_tell_position(r, p->id, true);
+    if (position->is_recovering && !position->is_reply)
+        rlog_send_position(r, p->id, true);
     rlog_fast_boot(r);
 }

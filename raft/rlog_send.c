@@ -26,7 +26,7 @@ rlog_send_frame(struct rlog *r,
 {
     struct rlog_frame frame = {
         .kind = (uint8_t)kind,
-        .head = slice_of(r->head.data, r->head.size),
+        .header = slice_of(r->header.data, r->header.size),
         .entries = entries,
         .count = count,
     };
@@ -41,7 +41,7 @@ rlog_reset_cursors(struct rlog *r)
         p->sent = p->want = p->acked = 0;
         p->must_rewind = true;
         p->heard_ms = 0;
-        p->has_told = p->is_full = p->is_slow = false;
+        p->has_reported = p->is_full = p->is_slow = false;
         p->commit_sent = 0;
         p->progress_ms = r->now_ms;
     }
@@ -64,8 +64,8 @@ send_append(struct rlog *r,
         .prev_log_term = prev_term,
         .leader_commit = r->commit < end ? r->commit : end,
     };
-    bytes_clear(&r->head);
-    rlog_wire_put_append(&r->head, &m, r->now_ms, entries, count);
+    bytes_clear(&r->header);
+    rlog_wire_put_append(&r->header, &m, r->now_ms, entries, count);
     p->sent_ms = r->now_ms;
     p->commit_sent = m.leader_commit;
     rlog_send_frame(r, p->id, RLOG_FRAME_APPEND, entries, count);
@@ -122,7 +122,7 @@ unacknowledged(const struct rlog *r, const struct rlog_peer *p)
 }
 
 void
-rlog_pump(struct rlog *r, struct rlog_peer *p)
+rlog_send_pending(struct rlog *r, struct rlog_peer *p)
 {
     uint64_t limit = send_limit(r, p);
     while (p->sent < limit && rlog_is_leader(r) && !r->is_stopped) {
@@ -181,7 +181,7 @@ send_entries(struct rlog *r,
     } else if (end > p->want) {
         p->want = end;
     }
-    rlog_pump(r, p);
+    rlog_send_pending(r, p);
     if (p->sent != sent_before || r->is_stopped)
         return;
     /* With a full window the library emits an empty message at every submit. */
@@ -208,8 +208,8 @@ rlog_send_result(struct rlog *r, uint64_t peer, uint64_t last_log_index)
         .term = raft_current_term(&r->raft),
         .last_log_index = last_log_index,
     };
-    bytes_clear(&r->head);
-    rlog_wire_put_append_result(&r->head, &m, r->leader_stamp_ms, disk_flags(r));
+    bytes_clear(&r->header);
+    rlog_wire_put_append_result(&r->header, &m, r->leader_timestamp_ms, disk_flags(r));
     rlog_send_frame(r, peer, RLOG_FRAME_APPEND_RESULT, NULL, 0);
 }
 
@@ -223,9 +223,9 @@ send_append_result(struct rlog *r,
      * never set. Nothing was accepted; our term is all that the sender needs. */
     if (src->is_stale)
         m.rejected = m.last_log_index = 0;
-    bytes_clear(&r->head);
-    rlog_wire_put_append_result(&r->head, &m, src->is_stale ? 0 : r->leader_stamp_ms,
-                                disk_flags(r));
+    bytes_clear(&r->header);
+    rlog_wire_put_append_result(
+        &r->header, &m, src->is_stale ? 0 : r->leader_timestamp_ms, disk_flags(r));
     rlog_send_frame(r, message->server_id, RLOG_FRAME_APPEND_RESULT, NULL, 0);
 }
 
@@ -237,7 +237,7 @@ send_vote_result(struct rlog *r, const struct raft_message *message)
      * is behind and catches up. */
     if (m.pre_vote && !m.vote_granted && m.term < raft_current_term(&r->raft))
         m.term = raft_current_term(&r->raft);
-    rlog_wire_put_vote_result(&r->head, &m);
+    rlog_wire_put_vote_result(&r->header, &m);
     rlog_send_frame(r, message->server_id, RLOG_FRAME_VOTE_RESULT, NULL, 0);
 }
 
@@ -247,17 +247,17 @@ rlog_send_message(struct rlog *r,
                   const struct rlog_source *src)
 {
     assert(m->server_id != 0 && m->server_id != r->options.id);
-    bytes_clear(&r->head);
+    bytes_clear(&r->header);
     switch (m->type) {
     case RAFT_APPEND_ENTRIES:
         send_entries(r, rlog_peer(r, m->server_id), &m->append_entries, src);
         break;
     case RAFT_APPEND_ENTRIES_RESULT:
-        if (!src->is_unasked)
+        if (!src->is_synthetic)
             send_append_result(r, m, src);
         break;
     case RAFT_REQUEST_VOTE:
-        rlog_wire_put_vote(&r->head, &m->request_vote);
+        rlog_wire_put_vote(&r->header, &m->request_vote);
         rlog_send_frame(r, m->server_id, RLOG_FRAME_VOTE, NULL, 0);
         break;
     case RAFT_REQUEST_VOTE_RESULT:
@@ -267,7 +267,7 @@ rlog_send_message(struct rlog *r,
         rlog_offer_start(r, rlog_peer(r, m->server_id), m->install_snapshot.last_index);
         break;
     case RAFT_TIMEOUT_NOW:
-        rlog_wire_put_timeout_now(&r->head, &m->timeout_now);
+        rlog_wire_put_timeout_now(&r->header, &m->timeout_now);
         rlog_send_frame(r, m->server_id, RLOG_FRAME_TIMEOUT_NOW, NULL, 0);
         break;
     }

@@ -21,58 +21,58 @@ enum status
 rlog_snapshot_begin(struct rlog *r, uint64_t *ret_index)
 {
     /* R8: only at an applied index that is stored here, and growing. */
-    if (r->is_stopped || r->is_taking || r->is_installing || r->applied > r->stored ||
-        r->applied == 0)
+    if (r->is_stopped || r->is_presettled || r->is_installing ||
+        r->applied > r->stored || r->applied == 0)
         return ST_AGAIN;
     if (r->applied <= r->snapshot.index)
         return ST_EXISTS;
-    memset(&r->taking, 0, sizeof r->taking);
-    r->taking.index = r->applied;
-    r->taking.term = rlog_term_of(r, r->applied);
-    r->taking.chain = r->chain;
-    r->taking.members = r->members;
-    r->taking.members_index = r->members_index;
-    assert(r->taking.term != 0 && r->members_index != 0);
-    r->is_taking = true;
-    r->is_taking_finished = false;
-    r->disk->ops->snapshot_begin(r->disk->ctx, &r->taking);
+    memset(&r->presettled, 0, sizeof r->presettled);
+    r->presettled.index = r->applied;
+    r->presettled.term = rlog_term_of(r, r->applied);
+    r->presettled.applied_hash = r->applied_hash;
+    r->presettled.members = r->members;
+    r->presettled.members_index = r->members_index;
+    assert(r->presettled.term != 0 && r->members_index != 0);
+    r->is_presettled = true;
+    r->is_presettled_finished = false;
+    r->disk->ops->snapshot_begin(r->disk->ctx, &r->presettled);
     *ret_index = r->applied;
     return ST_OK;
 }
 
 void
-rlog_snapshot_write(struct rlog *r, struct blob *piece)
+rlog_snapshot_write(struct rlog *r, struct blob *chunk)
 {
-    if (!r->is_taking || r->is_stopped) {
-        blob_put(piece); /* it was cancelled by an install */
+    if (!r->is_presettled || r->is_stopped) {
+        blob_put(chunk); /* it was cancelled by an install */
         return;
     }
-    assert(!r->is_taking_finished);
-    r->disk->ops->snapshot_write(r->disk->ctx, piece);
+    assert(!r->is_presettled_finished);
+    r->disk->ops->snapshot_write(r->disk->ctx, chunk);
 }
 
 void
 rlog_snapshot_finish(struct rlog *r)
 {
-    if (!r->is_taking || r->is_stopped)
+    if (!r->is_presettled || r->is_stopped)
         return;
-    r->is_taking_finished = true;
+    r->is_presettled_finished = true;
     r->disk->ops->snapshot_finish(r->disk->ctx);
 }
 
 void
 rlog_snapshot_cancel(struct rlog *r)
 {
-    if (!r->is_taking)
+    if (!r->is_presettled)
         return;
-    r->is_taking = false;
+    r->is_presettled = false;
     r->disk->ops->snapshot_cancel(r->disk->ctx);
 }
 
 bool
 rlog_snapshot_is_running(const struct rlog *r)
 {
-    return r->is_taking;
+    return r->is_presettled;
 }
 
 uint64_t
@@ -88,12 +88,12 @@ rlog_snapshot_bytes(const struct rlog *r)
 }
 
 enum status
-rlog_snapshot_read(struct rlog *r, uint64_t offset, size_t max, struct blob **ret_piece)
+rlog_snapshot_read(struct rlog *r, uint64_t offset, size_t max, struct blob **ret_chunk)
 {
     if (max > LIMIT_SNAPSHOT_CHUNK)
         max = LIMIT_SNAPSHOT_CHUNK;
     return r->disk->ops->snapshot_read(r->disk->ctx, r->snapshot.index, offset, max,
-                                       ret_piece);
+                                       ret_chunk);
 }
 
 static void
@@ -147,9 +147,9 @@ local_ended(struct rlog *r,
             const struct rlog_snapshot_meta *meta)
 {
     /* R8: one that an install overtook was cancelled and is not fed. */
-    if (!r->is_taking)
+    if (!r->is_presettled)
         return;
-    r->is_taking = false;
+    r->is_presettled = false;
     if (event == RLOG_SNAPSHOT_STORED)
         snapshot_stored(r, meta);
 }
@@ -157,16 +157,16 @@ local_ended(struct rlog *r,
 /* ---- incoming ---- */
 
 static void
-answer(struct rlog *r,
-       uint64_t peer,
-       const struct rlog_snapshot_meta *meta,
-       uint64_t next,
-       enum rlog_snapshot_answer how)
+reply(struct rlog *r,
+      uint64_t peer,
+      const struct rlog_snapshot_meta *meta,
+      uint64_t next,
+      enum rlog_snapshot_reply how)
 {
     struct rlog_snapshot_ack ack = {
-        .index = meta->index, .snapshot_term = meta->term, .next = next, .answer = how};
-    bytes_clear(&r->head);
-    rlog_wire_put_snapshot_ack(&r->head, &ack);
+        .index = meta->index, .snapshot_term = meta->term, .next = next, .reply = how};
+    bytes_clear(&r->header);
+    rlog_wire_put_snapshot_ack(&r->header, &ack);
     rlog_send_frame(r, peer, RLOG_FRAME_SNAPSHOT_ACK, NULL, 0);
 }
 
@@ -214,7 +214,7 @@ has_all_of(const struct rlog *r, const struct rlog_snapshot_meta *meta)
 }
 
 static bool
-is_same_image(const struct rlog_snapshot_meta *a, const struct rlog_snapshot_meta *b)
+is_same_snapshot(const struct rlog_snapshot_meta *a, const struct rlog_snapshot_meta *b)
 {
     return a->index == b->index && a->term == b->term &&
            a->size_bytes == b->size_bytes && a->crc == b->crc;
@@ -239,12 +239,12 @@ rlog_receive_offer(struct rlog *r,
         return; /* heartbeats tell an old leader */
     if (has_all_of(r, meta)) {
         drop_incoming(r);
-        answer(r, peer, meta, meta->size_bytes, RLOG_SNAPSHOT_DONE);
+        reply(r, peer, meta, meta->size_bytes, RLOG_SNAPSHOT_DONE);
         feed_install(r, peer, term, meta);
         return;
     }
     struct rlog_incoming *in = &r->incoming;
-    if (in->is_active && is_same_image(&in->meta, meta)) {
+    if (in->is_active && is_same_snapshot(&in->meta, meta)) {
         /* A new connection, or a new leader with the same image: go on where it is. */
         in->peer = peer;
         in->term = term;
@@ -259,7 +259,7 @@ rlog_receive_offer(struct rlog *r,
         r->disk->ops->incoming_begin(r->disk->ctx, meta);
         finish_incoming(r); /* an empty image */
     }
-    answer(r, peer, &in->meta, in->received, RLOG_SNAPSHOT_GO_ON);
+    reply(r, peer, &in->meta, in->received, RLOG_SNAPSHOT_CONTINUE);
 }
 
 void
@@ -274,16 +274,16 @@ rlog_receive_chunk(struct rlog *r,
         struct rlog_snapshot_meta other = {.index = chunk->index,
                                            .term = chunk->snapshot_term};
         if (!in->is_active && !r->is_installing)
-            answer(r, peer, &other, 0, RLOG_SNAPSHOT_GIVE_UP);
+            reply(r, peer, &other, 0, RLOG_SNAPSHOT_ABORT);
         return;
     }
     if (chunk->offset != in->received) {
         if (chunk->offset > in->received) /* one was lost: from here again */
-            answer(r, peer, &in->meta, in->received, RLOG_SNAPSHOT_GO_ON);
+            reply(r, peer, &in->meta, in->received, RLOG_SNAPSHOT_CONTINUE);
         return;
     }
     if (chunk->size > in->meta.size_bytes - in->received) {
-        answer(r, peer, &in->meta, 0, RLOG_SNAPSHOT_GIVE_UP);
+        reply(r, peer, &in->meta, 0, RLOG_SNAPSHOT_ABORT);
         drop_incoming(r);
         return;
     }
@@ -292,14 +292,14 @@ rlog_receive_chunk(struct rlog *r,
 }
 
 static void
-piece_written(struct rlog *r, uint64_t bytes)
+chunk_written(struct rlog *r, uint64_t bytes)
 {
     struct rlog_incoming *in = &r->incoming;
     if (!in->is_active || bytes <= in->written)
         return;
     assert(bytes <= in->received);
     in->written = bytes;
-    answer(r, in->peer, &in->meta, in->written, RLOG_SNAPSHOT_GO_ON);
+    reply(r, in->peer, &in->meta, in->written, RLOG_SNAPSHOT_CONTINUE);
     finish_incoming(r);
 }
 
@@ -309,7 +309,7 @@ incoming_complete(struct rlog *r)
     struct rlog_incoming *in = &r->incoming;
     if (!in->is_active || r->is_installing)
         return;
-    answer(r, in->peer, &in->meta, in->meta.size_bytes, RLOG_SNAPSHOT_DONE);
+    reply(r, in->peer, &in->meta, in->meta.size_bytes, RLOG_SNAPSHOT_DONE);
     feed_install(r, in->peer, in->term, &in->meta);
     if (!r->is_installing && !r->is_stopped)
         drop_incoming(r); /* the library has answered the leader */
@@ -341,7 +341,7 @@ restored(struct rlog *r, enum status st)
         return;
     }
     r->applied = meta->index;
-    rlog_chain_reset(r, meta->index, meta->chain);
+    rlog_applied_hash_reset(r, meta->index, meta->applied_hash);
     struct raft_event event;
     memset(&event, 0, sizeof event);
     event.type = RAFT_PERSISTED_SNAPSHOT;
@@ -360,7 +360,7 @@ incoming_installed(struct rlog *r, const struct rlog_snapshot_meta *meta)
     assert(r->is_installing && meta->index == r->incoming.meta.index);
     r->incoming.is_active = false;
     rlog_entries_reset(&r->log, meta->index + 1);
-    r->written_position = r->synced_position = r->asked_position = r->position;
+    r->written_position = r->synced_position = r->sync_requested_position = r->position;
     r->sync_at_ms = UINT64_MAX;
     r->stored = r->synced = meta->index;
     if (r->commit < meta->index)
@@ -377,7 +377,7 @@ incoming_installed(struct rlog *r, const struct rlog_snapshot_meta *meta)
 void
 rlog_restored(struct rlog *r, enum status st, uint64_t now_ms)
 {
-    rlog_note_time(r, now_ms);
+    rlog_update_time(r, now_ms);
     if (r->is_stopped)
         return;
     restored(r, st);
@@ -391,7 +391,7 @@ rlog_on_snapshot(struct rlog *r,
                  uint64_t bytes,
                  uint64_t now_ms)
 {
-    rlog_note_time(r, now_ms);
+    rlog_update_time(r, now_ms);
     if (r->is_stopped)
         return;
     switch (event) {
@@ -399,15 +399,15 @@ rlog_on_snapshot(struct rlog *r,
     case RLOG_SNAPSHOT_FAILED:
         local_ended(r, event, meta);
         break;
-    case RLOG_SNAPSHOT_PIECE:
-        piece_written(r, bytes);
+    case RLOG_SNAPSHOT_CHUNK:
+        chunk_written(r, bytes);
         break;
     case RLOG_SNAPSHOT_COMPLETE:
         incoming_complete(r);
         break;
     case RLOG_SNAPSHOT_REFUSED:
         if (r->incoming.is_active)
-            answer(r, r->incoming.peer, &r->incoming.meta, 0, RLOG_SNAPSHOT_GIVE_UP);
+            reply(r, r->incoming.peer, &r->incoming.meta, 0, RLOG_SNAPSHOT_ABORT);
         r->incoming.is_active = false;
         break;
     case RLOG_SNAPSHOT_INSTALLED:

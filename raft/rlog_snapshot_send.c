@@ -17,10 +17,10 @@ static void
 send_offer(struct rlog *r, struct rlog_peer *p)
 {
     struct rlog_outgoing *out = &p->out;
-    out->is_answered = false;
+    out->is_replied = false;
     out->offered_ms = r->now_ms;
-    bytes_clear(&r->head);
-    rlog_wire_put_offer(&r->head, out->term, &out->meta);
+    bytes_clear(&r->header);
+    rlog_wire_put_offer(&r->header, out->term, &out->meta);
     rlog_send_frame(r, p->id, RLOG_FRAME_SNAPSHOT_OFFER, NULL, 0);
 }
 
@@ -84,7 +84,7 @@ static bool
 is_sending(const struct rlog_peer *p)
 {
     const struct rlog_outgoing *out = &p->out;
-    return out->is_active && out->is_answered && p->is_connected &&
+    return out->is_active && out->is_replied && p->is_connected &&
            out->next < out->meta.size_bytes &&
            out->next - out->acked < RLOG_SNAPSHOT_WINDOW;
 }
@@ -113,8 +113,8 @@ send_chunks(struct rlog *r, struct rlog_peer *p)
             .crc = crc32c(0, piece->data, piece->size),
         };
         struct rlog_entry payload = {.blob = piece, .size = piece->size};
-        bytes_clear(&r->head);
-        rlog_wire_put_chunk(&r->head, &chunk);
+        bytes_clear(&r->header);
+        rlog_wire_put_chunk(&r->header, &chunk);
         rlog_send_frame(r, p->id, RLOG_FRAME_SNAPSHOT_CHUNK, &payload, 1);
         out->next += piece->size;
         r->credit_bytes -= piece->size;
@@ -123,25 +123,25 @@ send_chunks(struct rlog *r, struct rlog_peer *p)
 }
 
 void
-rlog_offer_answered(struct rlog *r,
-                    struct rlog_peer *p,
-                    const struct rlog_snapshot_ack *ack)
+rlog_offer_replied(struct rlog *r,
+                   struct rlog_peer *p,
+                   const struct rlog_snapshot_ack *ack)
 {
     struct rlog_outgoing *out = &p->out;
     if (!out->is_active || ack->index != out->meta.index ||
         ack->snapshot_term != out->meta.term || ack->next > out->meta.size_bytes)
         return;
-    switch (ack->answer) {
-    case RLOG_SNAPSHOT_GIVE_UP:
+    switch (ack->reply) {
+    case RLOG_SNAPSHOT_ABORT:
     case RLOG_SNAPSHOT_DONE:
         /* Done: the library hears of it by an AppendEntries result. */
         rlog_offer_stop(r, p);
         return;
-    case RLOG_SNAPSHOT_GO_ON:
+    case RLOG_SNAPSHOT_CONTINUE:
         break;
     }
-    if (!out->is_answered) {
-        out->is_answered = true;
+    if (!out->is_replied) {
+        out->is_replied = true;
         out->next = out->acked = ack->next;
     }
     if (ack->next >= out->acked)

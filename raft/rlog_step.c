@@ -66,7 +66,7 @@ take_entries(struct rlog *r, const struct raft_update *u, const struct rlog_sour
 static void
 change_state(struct rlog *r)
 {
-    r->handover = RLOG_HANDOVER_NONE;
+    r->transfer = RLOG_TRANSFER_NONE;
     rlog_offer_stop_all(r);
     rlog_reset_cursors(r);
     if (rlog_is_leader(r))
@@ -154,36 +154,36 @@ rlog_load_entry(struct rlog *r, uint64_t index, struct rlog_entry *ret_entry)
 }
 
 void
-rlog_chain_reset(struct rlog *r, uint64_t index, uint64_t chain)
+rlog_applied_hash_reset(struct rlog *r, uint64_t index, uint64_t applied_hash)
 {
-    r->chain_from = index;
-    r->chain = r->chains[index % RLOG_CHAINS] = chain;
+    r->applied_hash_from = index;
+    r->applied_hash = r->applied_hashes[index % RLOG_APPLIED_HASHES] = applied_hash;
 }
 
 bool
-rlog_chain_at(const struct rlog *r, uint64_t index, uint64_t *ret_chain)
+rlog_applied_hash_at(const struct rlog *r, uint64_t index, uint64_t *ret_applied_hash)
 {
-    if (index < r->chain_from || index > r->applied ||
-        r->applied - index >= RLOG_CHAINS)
+    if (index < r->applied_hash_from || index > r->applied ||
+        r->applied - index >= RLOG_APPLIED_HASHES)
         return false;
-    *ret_chain = r->chains[index % RLOG_CHAINS];
+    *ret_applied_hash = r->applied_hashes[index % RLOG_APPLIED_HASHES];
     return true;
 }
 
 /* CHAIN: the checksum over all that was applied goes on. */
 static void
-add_to_chain(struct rlog *r, const struct rlog_entry *e)
+add_to_applied_hash(struct rlog *r, const struct rlog_entry *e)
 {
     uint64_t in[3] = {e->index, e->term, (uint64_t)e->crc << 8 | (uint64_t)e->type};
-    uint64_t chain = r->chain;
-    assert(e->index > r->chain_from);
+    uint64_t applied_hash = r->applied_hash;
+    assert(e->index > r->applied_hash_from);
     for (int i = 0; i < 3; i++) {
-        uint64_t z = (chain ^ in[i]) * UINT64_C(0x9E3779B97F4A7C15);
+        uint64_t z = (applied_hash ^ in[i]) * UINT64_C(0x9E3779B97F4A7C15);
         z = (z ^ (z >> 30)) * UINT64_C(0xBF58476D1CE4E5B9);
         z = (z ^ (z >> 27)) * UINT64_C(0x94D049BB133111EB);
-        chain = z ^ (z >> 31);
+        applied_hash = z ^ (z >> 31);
     }
-    r->chain = r->chains[e->index % RLOG_CHAINS] = chain;
+    r->applied_hash = r->applied_hashes[e->index % RLOG_APPLIED_HASHES] = applied_hash;
 }
 
 void
@@ -209,7 +209,8 @@ apply_change(struct rlog *r, const struct rlog_entry *e)
     r->members_index = e->index;
     rlog_report_change(r, e->index, &r->members);
     for (int i = 0; i < RLOG_PEERS_MAX && rlog_is_leader(r); i++)
-        rlog_pump(r, &r->peers[i]); /* it was kept from one that loses its vote */
+        rlog_send_pending(r,
+                          &r->peers[i]); /* it was kept from one that loses its vote */
 }
 
 /* True when there was something to tell. An entry is never applied under an older role
@@ -225,12 +226,12 @@ tell_role(struct rlog *r)
         role = RLOG_CANDIDATE;
     uint64_t term = raft_current_term(&r->raft);
     uint64_t leader = rlog_known_leader(r);
-    if (r->is_stopped ||
-        (role == r->told_role && term == r->told_term && leader == r->told_leader))
+    if (r->is_stopped || (role == r->reported_role && term == r->reported_term &&
+                          leader == r->reported_leader))
         return false;
-    r->told_role = role;
-    r->told_term = term;
-    r->told_leader = leader;
+    r->reported_role = role;
+    r->reported_term = term;
+    r->reported_leader = leader;
     r->callbacks.role_cb(r->callbacks.ctx, role, term, leader);
     return true;
 }
@@ -254,7 +255,7 @@ apply_some(struct rlog *r)
         if (!rlog_load_entry(r, r->applied + 1, &e))
             return;
         r->applied = e.index;
-        add_to_chain(r, &e);
+        add_to_applied_hash(r, &e);
         if (e.type == RLOG_CHANGE)
             apply_change(r, &e);
         if (!r->is_stopped)
@@ -276,17 +277,17 @@ rlog_settle(struct rlog *r)
     if (r->is_settling || r->is_opening)
         return;
     r->is_settling = true;
-    rlog_look_at_disk(r);
+    rlog_check_disk(r);
     do {
         tell_role(r);
         apply_some(r);
         if (!r->is_stopped)
-            rlog_gate_check(r);
+            rlog_recovery_check(r);
         if (!r->is_stopped)
-            rlog_tick_handover(r);
+            rlog_tick_transfer(r);
     } while (tell_role(r));
     if (!r->is_stopped) {
-        rlog_ask_sync(r);
+        rlog_request_sync(r);
         rlog_check_marks(r);
     }
     r->is_settling = false;

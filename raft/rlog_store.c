@@ -70,25 +70,25 @@ rlog_report_stored(struct rlog *r)
 static void
 ask(struct rlog *r)
 {
-    r->asked_position = r->position;
+    r->sync_requested_position = r->position;
     r->sync_at_ms = UINT64_MAX;
     r->disk->ops->sync(r->disk->ctx);
 }
 
 /* At the end of a call: what waits for a sync gets one at once. */
 void
-rlog_ask_sync(struct rlog *r)
+rlog_request_sync(struct rlog *r)
 {
-    if (r->asked_position >= r->position)
+    if (r->sync_requested_position >= r->position)
         return;
-    if (r->gate.is_closed) {
+    if (r->recovery.is_active) {
         ask(r);
         return;
     }
     /* From the end: the newest entries are the ones that were not asked for. */
     for (uint64_t i = r->log.last; i > r->stored && i >= r->log.first; i--) {
         const struct rlog_row *row = rlog_entries_row(&r->log, i);
-        if (row->position <= r->asked_position)
+        if (row->position <= r->sync_requested_position)
             break;
         if (row->is_sync) {
             ask(r);
@@ -103,7 +103,7 @@ rlog_tick_sync(struct rlog *r)
     if (r->sync_at_ms == UINT64_MAX || r->now_ms < r->sync_at_ms)
         return;
     r->sync_at_ms = UINT64_MAX;
-    if (r->asked_position < r->position)
+    if (r->sync_requested_position < r->position)
         ask(r);
 }
 
@@ -121,7 +121,7 @@ move_marks(struct rlog *r, uint64_t written, uint64_t synced)
 void
 rlog_on_written(struct rlog *r, uint64_t position, uint64_t now_ms)
 {
-    rlog_note_time(r, now_ms);
+    rlog_update_time(r, now_ms);
     if (r->is_stopped)
         return;
     move_marks(r, position, 0);
@@ -131,7 +131,7 @@ rlog_on_written(struct rlog *r, uint64_t position, uint64_t now_ms)
 void
 rlog_on_synced(struct rlog *r, uint64_t position, uint64_t now_ms)
 {
-    rlog_note_time(r, now_ms);
+    rlog_update_time(r, now_ms);
     if (r->is_stopped)
         return;
     move_marks(r, position, position);
@@ -139,10 +139,10 @@ rlog_on_synced(struct rlog *r, uint64_t position, uint64_t now_ms)
 }
 
 void
-rlog_on_failed(struct rlog *r, enum status why, const char *what)
+rlog_on_failed(struct rlog *r, enum status reason, const char *what)
 {
     /* R10: there is no event for it and no second try; the process ends. */
-    rlog_fatal(r, why, what);
+    rlog_fatal(r, reason, what);
 }
 
 void

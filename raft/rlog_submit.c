@@ -48,7 +48,7 @@ rlog_submit_barrier(struct rlog *r)
 }
 
 static bool
-window_has_room(const struct rlog *r, size_t size)
+window_has_capacity(const struct rlog *r, size_t size)
 {
     if (r->log.last - r->commit >= RLOG_UNCOMMITTED_ENTRIES)
         return false;
@@ -61,11 +61,11 @@ enum status
 rlog_submit(struct rlog *r, struct blob *payload, bool is_sync, uint64_t *ret_index)
 {
     enum status st = ST_OK;
-    if (r->is_stopped || !rlog_is_leader(r) || r->handover != RLOG_HANDOVER_NONE)
+    if (r->is_stopped || !rlog_is_leader(r) || r->transfer != RLOG_TRANSFER_NONE)
         st = ST_NOTLEADER;
     else if (payload->size > LIMIT_ENTRY_BYTES)
         st = ST_RANGE;
-    else if (!window_has_room(r, payload->size))
+    else if (!window_has_capacity(r, payload->size))
         st = ST_AGAIN;
     if (st == ST_OK) {
         struct rlog_entry e = {
@@ -111,7 +111,7 @@ rlog_change_members(struct rlog *r,
                     const struct rlog_members *members,
                     uint64_t *ret_index)
 {
-    if (r->is_stopped || !rlog_is_leader(r) || r->handover != RLOG_HANDOVER_NONE)
+    if (r->is_stopped || !rlog_is_leader(r) || r->transfer != RLOG_TRANSFER_NONE)
         return ST_NOTLEADER;
     /* G2: no change before an entry of this term is committed. */
     if (rlog_term_of(r, r->commit) != raft_current_term(&r->raft))
@@ -141,7 +141,7 @@ rlog_change_members(struct rlog *r,
 void
 rlog_round(struct rlog *r, uint64_t now_ms)
 {
-    rlog_note_time(r, now_ms);
+    rlog_update_time(r, now_ms);
     if (r->is_stopped || !rlog_is_leader(r))
         return;
     for (unsigned i = 0; i < r->raft.configuration.n && !r->is_stopped; i++) {
@@ -154,7 +154,7 @@ rlog_round(struct rlog *r, uint64_t now_ms)
 static bool
 can_take_over(const struct rlog *r, uint64_t id, uint64_t *ret_match)
 {
-    const struct rlog_peer *p = rlog_peer_look(r, id);
+    const struct rlog_peer *p = rlog_peer_find_const(r, id);
     raft_index match = 0;
     if (id == r->options.id || p == NULL || !p->is_connected ||
         raft_match_index(&r->raft, id, &match) != 0)
@@ -175,7 +175,7 @@ rlog_choose_target(const struct rlog *r, uint64_t wanted)
         if (s->role != RAFT_VOTER || (wanted != 0 && s->id != wanted) ||
             !can_take_over(r, s->id, &match))
             continue;
-        const struct rlog_peer *p = rlog_peer_look(r, s->id);
+        const struct rlog_peer *p = rlog_peer_find_const(r, s->id);
         bool is_well = !p->is_full && !p->is_slow;
         if (best != 0 && (is_well != is_best_well ? is_best_well : match <= best_match))
             continue;
@@ -191,7 +191,7 @@ rlog_can_transfer(struct rlog *r, uint64_t target)
 {
     if (r->is_stopped || !rlog_is_leader(r))
         return ST_NOTLEADER;
-    if (r->handover != RLOG_HANDOVER_NONE)
+    if (r->transfer != RLOG_TRANSFER_NONE)
         return ST_AGAIN;
     return rlog_choose_target(r, target) == 0 ? ST_NOTFOUND : ST_OK;
 }
@@ -199,13 +199,13 @@ rlog_can_transfer(struct rlog *r, uint64_t target)
 enum status
 rlog_transfer(struct rlog *r, uint64_t target, uint64_t now_ms)
 {
-    rlog_note_time(r, now_ms);
+    rlog_update_time(r, now_ms);
     enum status st = rlog_can_transfer(r, target);
     if (st != ST_OK)
         return st;
-    r->handover = RLOG_HANDOVER_DRAINING;
-    r->handover_target = rlog_choose_target(r, target);
-    r->handover_until_ms = r->now_ms + r->options.election_ms;
+    r->transfer = RLOG_TRANSFER_DRAINING;
+    r->transfer_target = rlog_choose_target(r, target);
+    r->transfer_until_ms = r->now_ms + r->options.election_ms;
     rlog_settle(r);
     return ST_OK;
 }
@@ -213,34 +213,34 @@ rlog_transfer(struct rlog *r, uint64_t target, uint64_t now_ms)
 /* DRAIN first: with entries in flight the library tells the target too early, the
  * target ignores it, and it is never told again. */
 void
-rlog_tick_handover(struct rlog *r)
+rlog_tick_transfer(struct rlog *r)
 {
-    if (r->handover == RLOG_HANDOVER_NONE)
+    if (r->transfer == RLOG_TRANSFER_NONE)
         return;
     raft_index match = 0;
-    bool is_over = r->now_ms >= r->handover_until_ms || !rlog_is_leader(r) ||
-                   raft_match_index(&r->raft, r->handover_target, &match) != 0;
+    bool is_over = r->now_ms >= r->transfer_until_ms || !rlog_is_leader(r) ||
+                   raft_match_index(&r->raft, r->transfer_target, &match) != 0;
     /* Once sent, the library refuses submits until its own time-out ends it. */
-    if (is_over && r->handover == RLOG_HANDOVER_SENT && rlog_is_leader(r) &&
+    if (is_over && r->transfer == RLOG_TRANSFER_SENT && rlog_is_leader(r) &&
         raft_transferee(&r->raft) != 0) {
-        r->handover_until_ms = r->now_ms + r->options.heartbeat_ms;
+        r->transfer_until_ms = r->now_ms + r->options.heartbeat_ms;
         return;
     }
     if (is_over) {
-        r->handover = RLOG_HANDOVER_NONE;
+        r->transfer = RLOG_TRANSFER_NONE;
         return;
     }
-    if (r->handover != RLOG_HANDOVER_DRAINING || match != r->log.last)
+    if (r->transfer != RLOG_TRANSFER_DRAINING || match != r->log.last)
         return;
     struct raft_event event;
     memset(&event, 0, sizeof event);
     event.type = RAFT_TRANSFER;
-    event.transfer.server_id = r->handover_target;
-    r->handover = RLOG_HANDOVER_SENT;
-    r->handover_until_ms = r->now_ms + r->options.election_ms;
+    event.transfer.server_id = r->transfer_target;
+    r->transfer = RLOG_TRANSFER_SENT;
+    r->transfer_until_ms = r->now_ms + r->options.election_ms;
     int rv = rlog_try_step(r, &event, NULL);
     if (rv == RAFT_NOTLEADER || rv == RAFT_NOTFOUND || rv == RAFT_BADID)
-        r->handover = RLOG_HANDOVER_NONE;
+        r->transfer = RLOG_TRANSFER_NONE;
     else if (rv != 0 && rv != RAFT_CANCELED)
         rlog_fatal(r, ST_CORRUPT, raft_strerror(rv));
 }

@@ -10,11 +10,11 @@
 #include <assert.h>
 #include <string.h>
 
-#define FLAG_PRE_VOTE 1u
-#define FLAG_DISRUPT  2u
-#define FLAG_GRANTED  2u
-#define FLAG_GATED    1u
-#define FLAG_ANSWER   2u
+#define FLAG_PRE_VOTE   1u
+#define FLAG_DISRUPT    2u
+#define FLAG_GRANTED    2u
+#define FLAG_RECOVERING 1u
+#define FLAG_REPLY      2u
 
 /* The library's messages have versions; these are what 0.22.1 sends. */
 #define VERSION_VOTE          2
@@ -68,7 +68,7 @@ read_flags(struct reader *r, uint8_t known)
 void
 rlog_wire_put_append(struct bytes *out,
                      const struct raft_append_entries *m,
-                     uint64_t stamp_ms,
+                     uint64_t timestamp_ms,
                      const struct rlog_entry *entries,
                      uint32_t count)
 {
@@ -80,7 +80,7 @@ rlog_wire_put_append(struct bytes *out,
     bytes_put_u64(out, m->prev_log_index);
     bytes_put_u64(out, m->prev_log_term);
     bytes_put_u64(out, m->leader_commit);
-    bytes_put_u64(out, stamp_ms);
+    bytes_put_u64(out, timestamp_ms);
     for (uint32_t i = 0; i < count; i++) {
         bytes_put_u64(out, entries[i].term);
         bytes_put_u32(out, entries[i].size);
@@ -135,7 +135,7 @@ take_payload(struct reader *r, struct blob *frame, struct rlog_entry *e)
 enum status
 rlog_wire_get_append(struct blob *frame,
                      struct raft_append_entries *m,
-                     uint64_t *ret_stamp_ms,
+                     uint64_t *ret_timestamp_ms,
                      struct rlog_entry *entries)
 {
     struct reader r = reader_of(blob_slice(frame));
@@ -148,7 +148,7 @@ rlog_wire_get_append(struct blob *frame,
     m->prev_log_index = read_number(&r);
     m->prev_log_term = read_number(&r);
     m->leader_commit = read_number(&r);
-    uint64_t stamp_ms = read_u64(&r);
+    uint64_t timestamp_ms = read_u64(&r);
     if (r.bad || count > RLOG_WIRE_ENTRIES_MAX || m->term == 0 ||
         (m->prev_log_index == 0) != (m->prev_log_term == 0) ||
         m->prev_log_term > m->term)
@@ -166,14 +166,14 @@ rlog_wire_get_append(struct blob *frame,
     if (!reader_done(&r))
         return ST_INVALID;
     m->n_entries = count;
-    *ret_stamp_ms = stamp_ms;
+    *ret_timestamp_ms = timestamp_ms;
     return ST_OK;
 }
 
 void
 rlog_wire_put_append_result(struct bytes *out,
                             const struct raft_append_entries_result *m,
-                            uint64_t stamp_ms,
+                            uint64_t timestamp_ms,
                             uint8_t disk)
 {
     bytes_put_u8(out, m->version);
@@ -184,13 +184,13 @@ rlog_wire_put_append_result(struct bytes *out,
     bytes_put_u64(out, m->term);
     bytes_put_u64(out, m->rejected);
     bytes_put_u64(out, m->last_log_index);
-    bytes_put_u64(out, stamp_ms);
+    bytes_put_u64(out, timestamp_ms);
 }
 
 enum status
 rlog_wire_get_append_result(struct slice body,
                             struct raft_append_entries_result *m,
-                            uint64_t *ret_stamp_ms,
+                            uint64_t *ret_timestamp_ms,
                             uint8_t *ret_disk)
 {
     struct reader r = reader_of(body);
@@ -204,11 +204,11 @@ rlog_wire_get_append_result(struct slice body,
     m->term = read_number(&r);
     m->rejected = read_number(&r);
     m->last_log_index = read_number(&r);
-    uint64_t stamp_ms = read_u64(&r);
+    uint64_t timestamp_ms = read_u64(&r);
     if (!reader_done(&r) || m->term == 0 ||
         (m->rejected > 0 && m->last_log_index >= m->rejected))
         return ST_INVALID;
-    *ret_stamp_ms = stamp_ms;
+    *ret_timestamp_ms = timestamp_ms;
     *ret_disk = disk;
     return ST_OK;
 }
@@ -308,8 +308,8 @@ void
 rlog_wire_put_position(struct bytes *out, const struct rlog_position *p)
 {
     bytes_put_u8(out, VERSION_POSITION);
-    bytes_put_u8(out, (uint8_t)((p->is_gated ? FLAG_GATED : 0) |
-                                (p->is_answer ? FLAG_ANSWER : 0)));
+    bytes_put_u8(out, (uint8_t)((p->is_recovering ? FLAG_RECOVERING : 0) |
+                                (p->is_reply ? FLAG_REPLY : 0)));
     put_zeros(out, 6);
     bytes_put_u64(out, p->last_term);
     bytes_put_u64(out, p->last_index);
@@ -321,10 +321,10 @@ rlog_wire_get_position(struct slice body, struct rlog_position *p)
     struct reader r = reader_of(body);
     memset(p, 0, sizeof *p);
     read_version(&r, VERSION_POSITION);
-    uint8_t flags = read_flags(&r, FLAG_GATED | FLAG_ANSWER);
+    uint8_t flags = read_flags(&r, FLAG_RECOVERING | FLAG_REPLY);
     read_zeros(&r, 6);
-    p->is_gated = (flags & FLAG_GATED) != 0;
-    p->is_answer = (flags & FLAG_ANSWER) != 0;
+    p->is_recovering = (flags & FLAG_RECOVERING) != 0;
+    p->is_reply = (flags & FLAG_REPLY) != 0;
     p->last_term = read_number(&r);
     p->last_index = read_number(&r);
     return reader_done(&r) ? ST_OK : ST_INVALID;
@@ -339,7 +339,7 @@ rlog_meta_put(struct bytes *out, const struct rlog_snapshot_meta *meta)
     rlog_members_encode(&meta->members, &members);
     bytes_put_u64(out, meta->index);
     bytes_put_u64(out, meta->term);
-    bytes_put_u64(out, meta->chain);
+    bytes_put_u64(out, meta->applied_hash);
     bytes_put_u64(out, meta->members_index);
     bytes_put_u64(out, meta->size_bytes);
     bytes_put_u32(out, meta->crc);
@@ -353,7 +353,7 @@ rlog_meta_get(struct reader *r, struct rlog_snapshot_meta *meta)
     memset(meta, 0, sizeof *meta);
     meta->index = read_number(r);
     meta->term = read_number(r);
-    meta->chain = read_u64(r);
+    meta->applied_hash = read_u64(r);
     meta->members_index = read_number(r);
     meta->size_bytes = read_number(r);
     meta->crc = read_u32(r);
@@ -430,7 +430,7 @@ rlog_wire_put_snapshot_ack(struct bytes *out, const struct rlog_snapshot_ack *a)
     bytes_put_u64(out, a->index);
     bytes_put_u64(out, a->snapshot_term);
     bytes_put_u64(out, a->next);
-    bytes_put_u64(out, (uint64_t)a->answer);
+    bytes_put_u64(out, (uint64_t)a->reply);
 }
 
 enum status
@@ -441,9 +441,9 @@ rlog_wire_get_snapshot_ack(struct slice body, struct rlog_snapshot_ack *a)
     a->index = read_number(&r);
     a->snapshot_term = read_number(&r);
     a->next = read_number(&r);
-    uint64_t answer = read_u64(&r);
-    if (!reader_done(&r) || answer > RLOG_SNAPSHOT_DONE)
+    uint64_t reply = read_u64(&r);
+    if (!reader_done(&r) || reply > RLOG_SNAPSHOT_DONE)
         return ST_INVALID;
-    a->answer = (enum rlog_snapshot_answer)answer;
+    a->reply = (enum rlog_snapshot_reply)reply;
     return ST_OK;
 }

@@ -26,7 +26,7 @@ enum rlog_frame_kind {
 
 #define RLOG_WIRE_ENTRIES_MAX 1024                /* entries of one frame */
 #define RLOG_WIRE_INDEX_MAX   (UINT64_C(1) << 62) /* of terms, indexes and sizes */
-#define RLOG_WIRE_HEAD_MAX    (48 + RLOG_WIRE_ENTRIES_MAX * 24)
+#define RLOG_WIRE_HEADER_MAX  (48 + RLOG_WIRE_ENTRIES_MAX * 24)
 #define RLOG_META_BYTES_MAX   (56 + 16 + RLOG_MEMBERS_MAX * (8 + 128 + 1))
 
 /* What a follower says about its disk, flags. */
@@ -36,8 +36,8 @@ enum rlog_frame_kind {
 struct rlog_position {
     uint64_t last_term;
     uint64_t last_index;
-    bool is_gated;
-    bool is_answer;
+    bool is_recovering;
+    bool is_reply;
 };
 
 struct rlog_chunk {
@@ -50,9 +50,9 @@ struct rlog_chunk {
     uint32_t at; /* where its bytes are in the frame; set by the decoder */
 };
 
-enum rlog_snapshot_answer {
-    RLOG_SNAPSHOT_GO_ON = 0, /* from next on */
-    RLOG_SNAPSHOT_GIVE_UP = 1,
+enum rlog_snapshot_reply {
+    RLOG_SNAPSHOT_CONTINUE = 0, /* from next on */
+    RLOG_SNAPSHOT_ABORT = 1,
     RLOG_SNAPSHOT_DONE = 2,
 };
 
@@ -60,18 +60,18 @@ struct rlog_snapshot_ack {
     uint64_t index;
     uint64_t snapshot_term;
     uint64_t next; /* offset that is expected next */
-    enum rlog_snapshot_answer answer;
+    enum rlog_snapshot_reply reply;
 };
 
 /* Encoders append to out. The message's pointers are not looked at. */
 void rlog_wire_put_append(struct bytes *out,
                           const struct raft_append_entries *m,
-                          uint64_t stamp_ms,
+                          uint64_t timestamp_ms,
                           const struct rlog_entry *entries,
                           uint32_t count);
 void rlog_wire_put_append_result(struct bytes *out,
                                  const struct raft_append_entries_result *m,
-                                 uint64_t stamp_ms,
+                                 uint64_t timestamp_ms,
                                  uint8_t disk);
 void rlog_wire_put_vote(struct bytes *out, const struct raft_request_vote *m);
 void rlog_wire_put_vote_result(struct bytes *out,
@@ -90,11 +90,11 @@ void rlog_wire_put_snapshot_ack(struct bytes *out, const struct rlog_snapshot_ac
  * of their own; their payload checksums are verified. m->entries is left NULL. */
 enum status rlog_wire_get_append(struct blob *frame,
                                  struct raft_append_entries *m,
-                                 uint64_t *ret_stamp_ms,
+                                 uint64_t *ret_timestamp_ms,
                                  struct rlog_entry *entries) MUST_USE;
 enum status rlog_wire_get_append_result(struct slice body,
                                         struct raft_append_entries_result *m,
-                                        uint64_t *ret_stamp_ms,
+                                        uint64_t *ret_timestamp_ms,
                                         uint8_t *ret_disk) MUST_USE;
 enum status rlog_wire_get_vote(struct slice body, struct raft_request_vote *m) MUST_USE;
 enum status rlog_wire_get_vote_result(struct slice body,

@@ -14,25 +14,25 @@
 #define FULL_LOOK_MS 200
 #define LOOK_MS      1000 /* somebody else may fill the disk */
 
-struct helper {
+struct background {
     struct disk *d;
     struct disk_job *first;
     struct disk_job **last;
     struct disk_job *prepare; /* segments still to be made, oldest first */
-    struct image_writer *local;
-    struct image_writer *incoming;
+    struct disk_snapshot_writer *local;
+    struct disk_snapshot_writer *incoming;
     uint64_t look_ms; /* when it is looked at the room again */
     bool is_quitting;
 };
 
 static bool
-is_failed(const struct helper *h)
+is_failed(const struct background *h)
 {
     return atomic_load(&h->d->is_broken);
 }
 
 static void
-add_prepare(struct helper *h, struct disk_job *job)
+add_prepare(struct background *h, struct disk_job *job)
 {
     struct disk_job **at = &h->prepare;
     while (*at != NULL)
@@ -41,7 +41,7 @@ add_prepare(struct helper *h, struct disk_job *job)
 }
 
 static void
-forget_below(struct helper *h, uint64_t number)
+forget_below(struct background *h, uint64_t number)
 {
     while (h->prepare != NULL && h->prepare->segment < number) {
         struct disk_job *job = h->prepare;
@@ -51,10 +51,10 @@ forget_below(struct helper *h, uint64_t number)
 }
 
 static void
-take_mail(struct helper *h)
+take_mail(struct background *h)
 {
     struct mail *next;
-    for (struct mail *m = mailbox_take(&h->d->helper.box); m != NULL; m = next) {
+    for (struct mail *m = mailbox_take(&h->d->background.box); m != NULL; m = next) {
         struct disk_job *job = (struct disk_job *)m;
         next = m->next;
         m->next = NULL;
@@ -75,17 +75,17 @@ take_mail(struct helper *h)
 
 /* False: no room, later. */
 static bool
-make_segment(struct helper *h, struct disk_job *job)
+make_segment(struct background *h, struct disk_job *job)
 {
     struct disk *d = h->d;
-    struct segment_head head = {.number = job->segment,
-                                .salt = job->salt,
-                                .cluster = d->cluster,
-                                .node_id = d->node_id};
-    int fd = disk_make_segment(&d->sys, d->log_fd, &head, job->bytes);
+    struct segment_header header = {.number = job->segment,
+                                    .salt = job->salt,
+                                    .cluster = d->cluster,
+                                    .node_id = d->node_id};
+    int fd = disk_make_segment(&d->sys, d->log_fd, &header, job->bytes);
     if (fd < 0 && disk_errno_status(errno) == ST_FULL) {
         atomic_store(&d->is_full, true);
-        fd = disk_reserve_segment(d, &head);
+        fd = disk_reserve_segment(d, &header);
     }
     if (fd < 0 && disk_errno_status(errno) == ST_FULL)
         return false;
@@ -102,7 +102,7 @@ make_segment(struct helper *h, struct disk_job *job)
 }
 
 static void
-make_segments(struct helper *h)
+make_segments(struct background *h)
 {
     while (h->prepare != NULL && !is_failed(h) && !h->is_quitting) {
         struct disk_job *job = h->prepare;
@@ -115,7 +115,7 @@ make_segments(struct helper *h)
 
 /* One at a time and each durably, the oldest first: what is left is an end of it. */
 static void
-remove_segment(struct helper *h, uint64_t number)
+remove_segment(struct background *h, uint64_t number)
 {
     char name[DISK_NAME_MAX];
     disk_segment_name(number, name);
@@ -126,30 +126,30 @@ remove_segment(struct helper *h, uint64_t number)
 }
 
 static void
-run_job(struct helper *h, struct disk_job *job)
+run_job(struct background *h, struct disk_job *job)
 {
     char name[DISK_NAME_MAX];
-    struct image_writer *w = job->is_incoming ? h->incoming : h->local;
+    struct disk_snapshot_writer *w = job->is_incoming ? h->incoming : h->local;
     switch (job->kind) {
     case JOB_REMOVE_SEGMENT:
         remove_segment(h, job->segment);
         break;
-    case JOB_IMAGE_BEGIN:
-        image_writer_begin(w, job);
+    case JOB_SNAPSHOT_BEGIN:
+        disk_snapshot_writer_begin(w, job);
         break;
-    case JOB_IMAGE_WRITE:
-        image_writer_write(w, job);
+    case JOB_SNAPSHOT_WRITE:
+        disk_snapshot_writer_write(w, job);
         if (!job->is_incoming)
-            atomic_fetch_sub(&h->d->image_backlog, job->one.size);
+            atomic_fetch_sub(&h->d->snapshot_backlog, job->one.size);
         break;
-    case JOB_IMAGE_FINISH:
-        image_writer_finish(w, job);
+    case JOB_SNAPSHOT_FINISH:
+        disk_snapshot_writer_finish(w, job);
         break;
-    case JOB_IMAGE_CANCEL:
-        image_writer_cancel(w, job->generation);
+    case JOB_SNAPSHOT_CANCEL:
+        disk_snapshot_writer_cancel(w, job->generation);
         break;
-    case JOB_IMAGE_REMOVE:
-        disk_image_name(job->meta, name);
+    case JOB_SNAPSHOT_REMOVE:
+        disk_snapshot_name(job->meta, name);
         unlinkat(h->d->snap_fd, name, 0);
         break;
     case JOB_APPEND:
@@ -158,7 +158,7 @@ run_job(struct helper *h, struct disk_job *job)
     case JOB_READY:
     case JOB_SYNCED:
     case JOB_INSTALL:
-    case JOB_NOTE:
+    case JOB_BARRIER:
     case JOB_PREPARE:
     case JOB_FORGET:
     case JOB_QUIT:
@@ -168,22 +168,22 @@ run_job(struct helper *h, struct disk_job *job)
 }
 
 static void
-tend(struct helper *h)
+tend(struct background *h)
 {
     uint64_t now_ms = disk_micros_now() / 1000;
     bool is_due = now_ms >= h->look_ms || atomic_load(&h->d->is_starved);
     if (is_failed(h) || h->is_quitting || !is_due)
         return;
-    disk_reserve_tend(h->d, h->prepare != NULL);
+    disk_reserve_refill(h->d, h->prepare != NULL);
     h->look_ms = now_ms + (atomic_load(&h->d->is_full) ? FULL_LOOK_MS : LOOK_MS);
 }
 
 static void
-wait_for_mail(struct helper *h)
+wait_for_mail(struct background *h)
 {
     uint64_t wait_ms = atomic_load(&h->d->is_full) ? FULL_LOOK_MS : LOOK_MS;
     if (h->first == NULL)
-        (void)disk_wait_bell(&h->d->helper, is_failed(h) ? 0 : wait_ms);
+        (void)disk_wait_wakeup(&h->d->background, is_failed(h) ? 0 : wait_ms);
 }
 
 static void
@@ -197,13 +197,13 @@ drop_all(struct disk_job *job)
 }
 
 void *
-disk_helper_run(void *ctx)
+disk_background_run(void *ctx)
 {
-    struct helper *h = mem_calloc(1, sizeof *h);
+    struct background *h = mem_calloc(1, sizeof *h);
     h->d = ctx;
     h->last = &h->first;
-    h->local = image_writer_new(h->d, false);
-    h->incoming = image_writer_new(h->d, true);
+    h->local = disk_snapshot_writer_new(h->d, false);
+    h->incoming = disk_snapshot_writer_new(h->d, true);
     while (!h->is_quitting) {
         wait_for_mail(h);
         take_mail(h);
@@ -219,8 +219,8 @@ disk_helper_run(void *ctx)
             run_job(h, job);
         disk_job_free(job);
     }
-    image_writer_free(h->local);
-    image_writer_free(h->incoming);
+    disk_snapshot_writer_free(h->local);
+    disk_snapshot_writer_free(h->incoming);
     drop_all(h->first);
     drop_all(h->prepare);
     mem_free(h);

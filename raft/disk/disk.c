@@ -40,8 +40,8 @@ disk_free(struct disk *d)
         free_done((struct disk_done *)m);
     }
     disk_forget_fds(d);
-    for (int i = 0; i < DISK_IMAGES_MAX; i++)
-        close_fd(&d->images[i].fd);
+    for (int i = 0; i < DISK_SNAPSHOTS_MAX; i++)
+        close_fd(&d->snapshots[i].fd);
     blob_put(d->chunk);
     close_fd(&d->meta_fd[0]);
     close_fd(&d->meta_fd[1]);
@@ -50,7 +50,7 @@ disk_free(struct disk *d)
     close_fd(&d->lock_fd);
     close_fd(&d->dir_fd);
     mem_free(d->rlog.found.entries);
-    mem_free(d->places);
+    mem_free(d->locations);
     mem_free(d->segments);
     mem_free(d->dir);
     mem_free(d);
@@ -67,8 +67,8 @@ disk_new(const struct disk_options *o)
     d->cluster = get_u64(o->cluster_id);
     d->segment_bytes = o->segment_bytes == 0 ? DISK_SEGMENT_BYTES : o->segment_bytes;
     assert(d->segment_bytes >= 4096);
-    d->bell = o->bell;
-    d->bell_ctx = o->bell_ctx;
+    d->wakeup = o->wakeup;
+    d->wakeup_ctx = o->wakeup_ctx;
     d->salvage_cb = o->salvage_cb;
     d->progress_cb = o->progress_cb;
     d->progress_ctx = o->progress_ctx;
@@ -77,10 +77,10 @@ disk_new(const struct disk_options *o)
     d->rlog.ctx = d;
     d->dir_fd = d->log_fd = d->snap_fd = d->lock_fd = -1;
     d->meta_fd[0] = d->meta_fd[1] = d->read_fd = -1;
-    for (int i = 0; i < DISK_IMAGES_MAX; i++)
-        d->images[i].fd = -1;
-    d->places_mask = 1023;
-    d->places = mem_calloc(d->places_mask + 1, sizeof *d->places);
+    for (int i = 0; i < DISK_SNAPSHOTS_MAX; i++)
+        d->snapshots[i].fd = -1;
+    d->locations_mask = 1023;
+    d->locations = mem_calloc(d->locations_mask + 1, sizeof *d->locations);
     d->first = 1;
     mailbox_init(&d->done);
     return d;
@@ -113,22 +113,22 @@ disk_open_directory(struct disk *d, struct disk_error *e)
 }
 
 static enum status
-open_folder(struct disk *d, const char *name, int *ret_fd, struct disk_error *e)
+open_dir(struct disk *d, const char *name, int *ret_fd, struct disk_error *e)
 {
     *ret_fd = openat(d->dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (*ret_fd >= 0)
         return ST_OK;
     enum status st = errno == ENOENT ? ST_CORRUPT : ST_IO;
     disk_error_set(e, "%s/%s: %s", d->dir, name, strerror(errno));
-    disk_error_place(e, "", name, 0);
+    disk_error_set_location(e, "", name, 0);
     return st;
 }
 
 enum status
-disk_open_folders(struct disk *d, struct disk_error *e)
+disk_open_dirs(struct disk *d, struct disk_error *e)
 {
-    enum status st = open_folder(d, "log", &d->log_fd, e);
-    return st != ST_OK ? st : open_folder(d, "snapshots", &d->snap_fd, e);
+    enum status st = open_dir(d, "log", &d->log_fd, e);
+    return st != ST_OK ? st : open_dir(d, "snapshots", &d->snap_fd, e);
 }
 
 static void
@@ -153,14 +153,14 @@ begin_segment(struct disk *d, struct disk_error *e)
         disk_error_set(e, "getrandom: %s", strerror(errno));
         return ST_IO;
     }
-    struct segment_head head = {.number = d->next_segment,
-                                .salt = disk_salt(d->salt_base, d->next_segment),
-                                .cluster = d->cluster,
-                                .node_id = d->node_id};
-    int fd = disk_make_segment(&d->sys, d->log_fd, &head, d->segment_bytes);
+    struct segment_header header = {.number = d->next_segment,
+                                    .salt = disk_salt(d->salt_base, d->next_segment),
+                                    .cluster = d->cluster,
+                                    .node_id = d->node_id};
+    int fd = disk_make_segment(&d->sys, d->log_fd, &header, d->segment_bytes);
     if (fd < 0 && disk_errno_status(errno) == ST_FULL) {
         atomic_store(&d->is_full, true);
-        fd = disk_reserve_segment(d, &head);
+        fd = disk_reserve_segment(d, &header);
     }
     if (fd < 0 && disk_errno_status(errno) != ST_FULL) {
         disk_error_set(e, "%s/log: %s", d->dir, strerror(errno));
@@ -174,16 +174,16 @@ begin_segment(struct disk *d, struct disk_error *e)
     }
     /* Without room it begins all the same: what is appended waits. */
     struct disk_job *ready = disk_job_new(fd < 0 ? JOB_PREPARE : JOB_READY, 0);
-    ready->segment = head.number;
-    ready->salt = head.salt;
+    ready->segment = header.number;
+    ready->salt = header.salt;
     ready->bytes = d->segment_bytes;
     ready->fd = fd;
-    disk_post(fd < 0 ? &d->helper : &d->writer, ready);
+    disk_post(fd < 0 ? &d->background : &d->writer, ready);
     struct disk_job *rotate = disk_job_new(JOB_ROTATE, 0);
-    rotate->segment = head.number;
+    rotate->segment = header.number;
     disk_post(&d->writer, rotate);
-    disk_add_segment(d, head.number, head.salt, d->segment_bytes);
-    d->offset = SEGMENT_HEAD_BYTES;
+    disk_add_segment(d, header.number, header.salt, d->segment_bytes);
+    d->offset = SEGMENT_HEADER_BYTES;
     d->next_segment++;
     disk_prepare_next(d);
     return ST_OK;
@@ -193,7 +193,7 @@ begin_segment(struct disk *d, struct disk_error *e)
 static enum status
 open_place(struct disk *d, const struct disk_options *o, struct disk_error *e)
 {
-    char aside[DISK_ASIDE_NAME_BYTES];
+    char quarantine[DISK_QUARANTINE_NAME_BYTES];
     enum status st = disk_open_directory(d, e);
     if (st == ST_OK)
         st = disk_lock(d, e);
@@ -202,8 +202,8 @@ open_place(struct disk *d, const struct disk_options *o, struct disk_error *e)
     if (st == ST_OK)
         st = disk_check_owner(d, o, e);
     if (st == ST_OK && d->meta.rejoin == DISK_REJOIN_MOVING)
-        st = disk_finish_aside(d, aside, e);
-    return st == ST_OK ? disk_open_folders(d, e) : st;
+        st = disk_finish_quarantine(d, quarantine, e);
+    return st == ST_OK ? disk_open_dirs(d, e) : st;
 }
 
 static enum status
@@ -216,7 +216,7 @@ open_disk(struct disk *d, const struct disk_options *o, struct disk_error *e)
     if (st == ST_OK)
         st = disk_read_boot(d, o->boot_id, e);
     if (st == ST_OK)
-        st = disk_find_images(d, e);
+        st = disk_find_snapshots(d, e);
     if (st != ST_OK)
         return st;
     st = disk_scan_log(d, &scan, e);
@@ -317,7 +317,7 @@ disk_is_rejoining(const struct disk *d)
 }
 
 enum status
-disk_distrust(struct disk *d)
+disk_mark_empty(struct disk *d)
 {
     d->meta.rejoin = DISK_REJOIN_WAITING;
     return disk_write_meta(d);
@@ -336,22 +336,22 @@ disk_damage(const struct disk *d)
 }
 
 static void
-deliver_image(struct disk *d,
-              struct rlog *r,
-              const struct disk_done *done,
-              uint64_t now_ms)
+deliver_snapshot(struct disk *d,
+                 struct rlog *r,
+                 const struct disk_done *done,
+                 uint64_t now_ms)
 {
     uint64_t now = done->is_incoming ? d->incoming_generation : d->local_generation;
     if (done->generation != now)
         return; /* cancelled meanwhile */
     if (done->event == RLOG_SNAPSHOT_STORED) {
-        disk_add_image(d, done->meta);
-        d->is_newest_good = true;
+        disk_add_snapshot(d, done->meta);
+        d->is_newest_valid = true;
     }
     if (done->event == RLOG_SNAPSHOT_REFUSED)
         d->is_incoming = false;
     rlog_on_snapshot(r, done->event, done->meta, done->bytes, now_ms);
-    disk_reap_images(d);
+    disk_reap_snapshots(d);
 }
 
 static void
@@ -367,20 +367,20 @@ deliver(struct disk *d, struct rlog *r, const struct disk_done *done, uint64_t n
         histogram_observe(&d->syncs, done->micros);
         rlog_on_synced(r, done->position, now_ms);
         break;
-    case DONE_IMAGE:
-        deliver_image(d, r, done, now_ms);
+    case DONE_SNAPSHOT:
+        deliver_snapshot(d, r, done, now_ms);
         break;
     case DONE_INSTALLED:
         d->is_incoming = false;
         d->incoming_generation++;
-        disk_add_image(d, done->meta);
-        d->is_newest_good = true;
+        disk_add_snapshot(d, done->meta);
+        d->is_newest_valid = true;
         rlog_on_snapshot(r, RLOG_SNAPSHOT_INSTALLED, done->meta, 0, now_ms);
-        disk_reap_images(d);
+        disk_reap_snapshots(d);
         break;
     case DONE_FAILED:
         d->is_failed = true;
-        rlog_on_failed(r, done->why, done->text);
+        rlog_on_failed(r, done->status, done->text);
         break;
     }
 }

@@ -33,9 +33,9 @@ struct disk;
 #define DISK_BOOT_ID_MAX      127
 #define DISK_SEGMENT_BYTES    (16u << 20)
 
-#define DISK_ASIDES_MAX       8
-#define DISK_ASIDES_PER_HOUR  3
-#define DISK_ASIDE_NAME_BYTES 48
+#define DISK_QUARANTINES_MAX       8
+#define DISK_QUARANTINES_PER_HOUR  3
+#define DISK_QUARANTINE_NAME_BYTES 48
 
 /* What went wrong, for the log line: names the file and, for damage, the offset. The
  * rest is about damage (ST_CORRUPT). */
@@ -66,8 +66,8 @@ struct disk_options {
     const char *boot_id;  /* of the running machine; at most DISK_BOOT_ID_MAX */
     size_t segment_bytes; /* 0 = DISK_SEGMENT_BYTES, less on a small file system */
     /* Called on another thread when there is something for disk_deliver(). */
-    void (*bell)(void *ctx);
-    void *bell_ctx;
+    void (*wakeup)(void *ctx);
+    void *wakeup_ctx;
     const struct disk_sys *sys; /* NULL = the system's */
     /* Of a payload whose checksum is not crc: is all of it as it was written but for
      * bodies of messages? Then the record counts. NULL: no record does. */
@@ -98,8 +98,8 @@ struct rlog_disk *disk_rlog(struct disk *d);
 bool disk_is_crashed(const struct disk *d);
 /* The log was set aside, and what had been acknowledged is not all here again. */
 bool disk_is_rejoining(const struct disk *d);
-bool disk_is_joining(const struct disk *d); /* the same, since disk_join() */
-enum status disk_distrust(struct disk *d);  /* is_rejoining from now on; durable */
+bool disk_is_joining(const struct disk *d);  /* the same, since disk_join() */
+enum status disk_mark_empty(struct disk *d); /* is_rejoining from now on; durable */
 /* Where the last read that gave ST_CORRUPT found damage; borrowed. */
 const struct disk_error *disk_damage(const struct disk *d);
 
@@ -108,13 +108,13 @@ const struct disk_error *disk_damage(const struct disk *d);
  * other members (disk_is_rejoining). Term and vote stay; nothing is ever removed. Ends
  * half-way: the next open finishes it. Of options: dir, node_id, cluster_id, sys.
  *
- *   ST_RANGE  DISK_ASIDES_MAX are kept already
- *   ST_AGAIN  DISK_ASIDES_PER_HOUR were made within the hour
+ *   ST_RANGE  DISK_QUARANTINES_MAX are kept already
+ *   ST_AGAIN  DISK_QUARANTINES_PER_HOUR were made within the hour
  *   and as disk_open() */
-enum status disk_set_aside(const struct disk_options *options,
-                           const char *why,
-                           char ret_name[DISK_ASIDE_NAME_BYTES],
-                           struct disk_error *ret_error) MUST_USE;
+enum status disk_quarantine(const struct disk_options *options,
+                            const char *reason,
+                            char ret_name[DISK_QUARANTINE_NAME_BYTES],
+                            struct disk_error *ret_error) MUST_USE;
 /* Hands over what the threads completed. Core thread, not inside an rlog call. */
 void disk_deliver(struct disk *d, struct rlog *r, uint64_t now_ms);
 

@@ -20,13 +20,12 @@ disk_error_set(struct disk_error *e, const char *format, ...)
 }
 
 void
-disk_error_place(struct disk_error *e,
-                 const char *folder,
-                 const char *name,
-                 uint64_t at)
+disk_error_set_location(struct disk_error *e,
+                        const char *dir,
+                        const char *name,
+                        uint64_t at)
 {
-    snprintf(e->file, sizeof e->file, "%s%s%s", folder, folder[0] != 0 ? "/" : "",
-             name);
+    snprintf(e->file, sizeof e->file, "%s%s%s", dir, dir[0] != 0 ? "/" : "", name);
     e->offset = at;
 }
 
@@ -43,7 +42,7 @@ disk_segment_name(uint64_t number, char out[DISK_NAME_MAX])
 }
 
 void
-disk_image_name(const struct rlog_snapshot_meta *m, char out[DISK_NAME_MAX])
+disk_snapshot_name(const struct rlog_snapshot_meta *m, char out[DISK_NAME_MAX])
 {
     snprintf(out, DISK_NAME_MAX, "%016" PRIx64 "-%016" PRIx64 ".snap", m->index,
              m->term);
@@ -82,7 +81,7 @@ disk_segment_parse(const char *name, uint64_t *ret_number)
 }
 
 bool
-disk_image_parse(const char *name, uint64_t *ret_index, uint64_t *ret_term)
+disk_snapshot_parse(const char *name, uint64_t *ret_index, uint64_t *ret_term)
 {
     return strlen(name) == 38 && name[16] == '-' && strcmp(name + 33, ".snap") == 0 &&
            parse_hex16(name, ret_index) && parse_hex16(name + 17, ret_term) &&
@@ -90,7 +89,7 @@ disk_image_parse(const char *name, uint64_t *ret_index, uint64_t *ret_term)
 }
 
 int
-disk_write_on(const struct disk_sys *sys, int fd, struct disk_left *left)
+disk_write_resume(const struct disk_sys *sys, int fd, struct disk_pending_write *left)
 {
     while (left->count > 0) {
         ssize_t n = sys->pwritev(fd, left->iov, left->count, (off_t)left->offset);
@@ -120,8 +119,8 @@ disk_write_at(
     const struct disk_sys *sys, int fd, const void *data, size_t size, uint64_t offset)
 {
     struct iovec iov = {.iov_base = (void *)(uintptr_t)data, .iov_len = size};
-    struct disk_left left = {&iov, size > 0 ? 1 : 0, offset};
-    return disk_write_on(sys, fd, &left);
+    struct disk_pending_write left = {&iov, size > 0 ? 1 : 0, offset};
+    return disk_write_resume(sys, fd, &left);
 }
 
 int
@@ -174,13 +173,13 @@ int
 disk_finish_segment(const struct disk_sys *sys,
                     int log_fd,
                     int fd,
-                    const struct segment_head *head)
+                    const struct segment_header *header)
 {
     char name[DISK_NAME_MAX];
-    uint8_t head_bytes[SEGMENT_HEAD_BYTES];
-    disk_segment_name(head->number, name);
-    segment_head_put(head_bytes, head);
-    int rv = disk_write_at(sys, fd, head_bytes, sizeof head_bytes, 0);
+    uint8_t header_bytes[SEGMENT_HEADER_BYTES];
+    disk_segment_name(header->number, name);
+    segment_header_put(header_bytes, header);
+    int rv = disk_write_at(sys, fd, header_bytes, sizeof header_bytes, 0);
     if (rv == 0)
         rv = sys->fdatasync(fd);
     if (rv == 0)
@@ -199,7 +198,7 @@ disk_finish_segment(const struct disk_sys *sys,
 int
 disk_make_segment(const struct disk_sys *sys,
                   int log_fd,
-                  const struct segment_head *head,
+                  const struct segment_header *header,
                   uint64_t bytes)
 {
     int fd = openat(log_fd, "next.tmp", O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
@@ -211,7 +210,7 @@ disk_make_segment(const struct disk_sys *sys,
     if (rv != 0 && (errno == EOPNOTSUPP || errno == ENOSYS))
         rv = ftruncate(fd, (off_t)bytes);
     if (rv == 0)
-        return disk_finish_segment(sys, log_fd, fd, head);
+        return disk_finish_segment(sys, log_fd, fd, header);
     int error = errno;
     close(fd);
     unlinkat(log_fd, "next.tmp", 0);

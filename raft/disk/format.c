@@ -9,7 +9,7 @@
 static const uint8_t segment_magic[8] = "HFSEGMNT";
 static const uint8_t meta_magic[8] = "HFMETADT";
 static const uint8_t boot_magic[8] = "HFBOOTID";
-static const uint8_t image_magic[8] = "HFSNAPSH";
+static const uint8_t snapshot_magic[8] = "HFSNAPSH";
 
 /* Magic and version; ST_VERSION only for what carries our magic and a good checksum. */
 static enum status
@@ -38,20 +38,20 @@ put_frame(uint8_t *out, size_t size, const uint8_t magic[8])
 }
 
 void
-segment_head_put(uint8_t out[SEGMENT_HEAD_BYTES], const struct segment_head *h)
+segment_header_put(uint8_t out[SEGMENT_HEADER_BYTES], const struct segment_header *h)
 {
-    memset(out, 0, SEGMENT_HEAD_BYTES);
+    memset(out, 0, SEGMENT_HEADER_BYTES);
     put_u64(out + 16, h->number);
     put_u64(out + 24, h->salt);
     put_u64(out + 32, h->cluster);
     put_u64(out + 40, h->node_id);
-    put_frame(out, SEGMENT_HEAD_BYTES, segment_magic);
+    put_frame(out, SEGMENT_HEADER_BYTES, segment_magic);
 }
 
 enum status
-segment_head_get(const uint8_t *in, struct segment_head *h)
+segment_header_get(const uint8_t *in, struct segment_header *h)
 {
-    enum status st = check_frame(in, SEGMENT_HEAD_BYTES, segment_magic);
+    enum status st = check_frame(in, SEGMENT_HEADER_BYTES, segment_magic);
     if (st != ST_OK)
         return st;
     h->number = get_u64(in + 16);
@@ -62,17 +62,18 @@ segment_head_get(const uint8_t *in, struct segment_head *h)
 }
 
 static uint32_t
-record_crc(const uint8_t *head, uint64_t salt)
+record_crc(const uint8_t *header, uint64_t salt)
 {
     uint8_t bytes[8];
     put_u64(bytes, salt);
-    return crc32c(crc32c(0, bytes, sizeof bytes), head + 4, RECORD_HEAD_BYTES - 4);
+    return crc32c(crc32c(0, bytes, sizeof bytes), header + 4,
+                  DISK_RECORD_HEADER_BYTES - 4);
 }
 
 void
-record_head_put(uint8_t out[RECORD_HEAD_BYTES],
-                const struct record_head *h,
-                uint64_t salt)
+record_header_put(uint8_t out[DISK_RECORD_HEADER_BYTES],
+                  const struct record_header *h,
+                  uint64_t salt)
 {
     put_u32(out + 4, h->size);
     put_u32(out + 8, h->crc);
@@ -87,9 +88,9 @@ record_head_put(uint8_t out[RECORD_HEAD_BYTES],
 }
 
 bool
-record_head_get(const uint8_t *in, uint64_t salt, struct record_head *h)
+record_header_get(const uint8_t *in, uint64_t salt, struct record_header *h)
 {
-    if (in[12] < RLOG_COMMAND || in[12] > RECORD_MARK || in[13] > 1 ||
+    if (in[12] < RLOG_COMMAND || in[12] > RECORD_SYNC_MARKER || in[13] > 1 ||
         get_u32(in + 4) > LIMIT_ENTRY_BYTES || get_u32(in) != record_crc(in, salt))
         return false;
     h->size = get_u32(in + 4);
@@ -159,32 +160,33 @@ disk_boot_get(const uint8_t in[BOOT_BYTES], struct disk_boot *b)
 }
 
 void
-image_head_put(uint8_t out[IMAGE_HEAD_BYTES],
-               const struct rlog_snapshot_meta *m,
-               uint64_t cluster)
+snapshot_header_put(uint8_t out[SNAPSHOT_FILE_HEADER_BYTES],
+                    const struct rlog_snapshot_meta *m,
+                    uint64_t cluster)
 {
     struct bytes meta = {0};
     rlog_meta_put(&meta, m);
-    assert(meta.size + 64 <= IMAGE_HEAD_BYTES);
-    memset(out, 0, IMAGE_HEAD_BYTES);
-    put_u32(out + 12, IMAGE_CHUNK_BYTES);
+    assert(meta.size + 64 <= SNAPSHOT_FILE_HEADER_BYTES);
+    memset(out, 0, SNAPSHOT_FILE_HEADER_BYTES);
+    put_u32(out + 12, SNAPSHOT_CHUNK_BYTES);
     put_u64(out + 16, cluster);
     put_u32(out + 24, (uint32_t)meta.size);
     memcpy(out + 32, meta.data, meta.size);
     bytes_fini(&meta);
-    put_frame(out, IMAGE_HEAD_BYTES, image_magic);
+    put_frame(out, SNAPSHOT_FILE_HEADER_BYTES, snapshot_magic);
 }
 
 enum status
-image_head_get(const uint8_t in[IMAGE_HEAD_BYTES],
-               struct rlog_snapshot_meta *m,
-               uint64_t *ret_cluster)
+snapshot_header_get(const uint8_t in[SNAPSHOT_FILE_HEADER_BYTES],
+                    struct rlog_snapshot_meta *m,
+                    uint64_t *ret_cluster)
 {
-    enum status st = check_frame(in, IMAGE_HEAD_BYTES, image_magic);
+    enum status st = check_frame(in, SNAPSHOT_FILE_HEADER_BYTES, snapshot_magic);
     if (st != ST_OK)
         return st;
     size_t size = get_u32(in + 24);
-    if (get_u32(in + 12) != IMAGE_CHUNK_BYTES || size > IMAGE_HEAD_BYTES - 64)
+    if (get_u32(in + 12) != SNAPSHOT_CHUNK_BYTES ||
+        size > SNAPSHOT_FILE_HEADER_BYTES - 64)
         return ST_CORRUPT;
     struct reader r = reader_of(slice_of(in + 32, size));
     if (rlog_meta_get(&r, m) != ST_OK || !reader_done(&r))
@@ -203,28 +205,28 @@ chunk_crc(uint64_t chunk, const void *data, uint32_t size)
 }
 
 void
-image_chunk_put(uint8_t out[IMAGE_CHUNK_HEAD],
-                uint64_t chunk,
-                const void *data,
-                uint32_t size)
+snapshot_chunk_put(uint8_t out[SNAPSHOT_CHUNK_HEADER],
+                   uint64_t chunk,
+                   const void *data,
+                   uint32_t size)
 {
     put_u32(out, size);
     put_u32(out + 4, chunk_crc(chunk, data, size));
 }
 
 bool
-image_chunk_check(const uint8_t in[IMAGE_CHUNK_HEAD],
-                  uint64_t chunk,
-                  const void *data,
-                  uint32_t size)
+snapshot_chunk_check(const uint8_t in[SNAPSHOT_CHUNK_HEADER],
+                     uint64_t chunk,
+                     const void *data,
+                     uint32_t size)
 {
     return get_u32(in) == size && get_u32(in + 4) == chunk_crc(chunk, data, size);
 }
 
 uint64_t
-image_file_bytes(uint64_t image_bytes)
+snapshot_file_bytes(uint64_t snapshot_bytes)
 {
-    uint64_t full = image_bytes / IMAGE_CHUNK_BYTES;
-    uint64_t rest = image_bytes % IMAGE_CHUNK_BYTES;
-    return image_chunk_offset(full) + (rest > 0 ? IMAGE_CHUNK_HEAD + rest : 0);
+    uint64_t full = snapshot_bytes / SNAPSHOT_CHUNK_BYTES;
+    uint64_t rest = snapshot_bytes % SNAPSHOT_CHUNK_BYTES;
+    return snapshot_chunk_offset(full) + (rest > 0 ? SNAPSHOT_CHUNK_HEADER + rest : 0);
 }

@@ -8,19 +8,19 @@
 /* The version in every file header. Version 1 was used only before the first release. */
 #define DISK_FILE_VERSION 2
 
-#define SEGMENT_HEAD_BYTES 64
-#define RECORD_HEAD_BYTES  48
-#define META_BYTES         128
-#define BOOT_BYTES         256
-#define IMAGE_HEAD_BYTES   4096
-#define IMAGE_CHUNK_HEAD   8
-#define IMAGE_CHUNK_BYTES  LIMIT_SNAPSHOT_CHUNK
+#define SEGMENT_HEADER_BYTES       64
+#define DISK_RECORD_HEADER_BYTES   48
+#define META_BYTES                 128
+#define BOOT_BYTES                 256
+#define SNAPSHOT_FILE_HEADER_BYTES 4096
+#define SNAPSHOT_CHUNK_HEADER      8
+#define SNAPSHOT_CHUNK_BYTES       LIMIT_SNAPSHOT_CHUNK
 
 /* Returns the error message for a file header that a decoder refused with ST_VERSION.
  * The message is a static string. */
 const char *disk_version_error(const uint8_t *header);
 
-struct segment_head {
+struct segment_header {
     uint64_t number;
     uint64_t salt;
     uint64_t cluster; /* first eight bytes of the cluster id */
@@ -29,9 +29,9 @@ struct segment_head {
 
 /* A record type beside enum rlog_type. No entry: it only says what is synced, and is
  * overwritten by the next. */
-#define RECORD_MARK 4
+#define RECORD_SYNC_MARKER 4
 
-struct record_head {
+struct record_header {
     uint32_t size;
     uint32_t crc; /* of the payload */
     uint8_t type;
@@ -72,41 +72,44 @@ struct disk_boot {
 static inline size_t
 record_bytes(size_t payload_size)
 {
-    return RECORD_HEAD_BYTES + ((payload_size + 7) & ~(size_t)7);
+    return DISK_RECORD_HEADER_BYTES + ((payload_size + 7) & ~(size_t)7);
 }
 
-void segment_head_put(uint8_t out[SEGMENT_HEAD_BYTES], const struct segment_head *h);
-enum status segment_head_get(const uint8_t *in, struct segment_head *h) MUST_USE;
-void record_head_put(uint8_t out[RECORD_HEAD_BYTES],
-                     const struct record_head *h,
-                     uint64_t salt);
+void segment_header_put(uint8_t out[SEGMENT_HEADER_BYTES],
+                        const struct segment_header *h);
+enum status segment_header_get(const uint8_t *in, struct segment_header *h) MUST_USE;
+void record_header_put(uint8_t out[DISK_RECORD_HEADER_BYTES],
+                       const struct record_header *h,
+                       uint64_t salt);
 /* False: not a record of this segment. */
-bool record_head_get(const uint8_t *in, uint64_t salt, struct record_head *h) MUST_USE;
+bool
+record_header_get(const uint8_t *in, uint64_t salt, struct record_header *h) MUST_USE;
 void disk_meta_put(uint8_t out[META_BYTES], const struct disk_meta *m);
 enum status disk_meta_get(const uint8_t in[META_BYTES], struct disk_meta *m) MUST_USE;
 void disk_boot_put(uint8_t out[BOOT_BYTES], const struct disk_boot *b);
 enum status disk_boot_get(const uint8_t in[BOOT_BYTES], struct disk_boot *b) MUST_USE;
-void image_head_put(uint8_t out[IMAGE_HEAD_BYTES],
-                    const struct rlog_snapshot_meta *m,
-                    uint64_t cluster);
-enum status image_head_get(const uint8_t in[IMAGE_HEAD_BYTES],
-                           struct rlog_snapshot_meta *m,
-                           uint64_t *ret_cluster) MUST_USE;
-void image_chunk_put(uint8_t out[IMAGE_CHUNK_HEAD],
-                     uint64_t chunk,
-                     const void *data,
-                     uint32_t size);
+void snapshot_header_put(uint8_t out[SNAPSHOT_FILE_HEADER_BYTES],
+                         const struct rlog_snapshot_meta *m,
+                         uint64_t cluster);
+enum status snapshot_header_get(const uint8_t in[SNAPSHOT_FILE_HEADER_BYTES],
+                                struct rlog_snapshot_meta *m,
+                                uint64_t *ret_cluster) MUST_USE;
+void snapshot_chunk_put(uint8_t out[SNAPSHOT_CHUNK_HEADER],
+                        uint64_t chunk,
+                        const void *data,
+                        uint32_t size);
 /* True when data is what the head says. */
-bool image_chunk_check(const uint8_t in[IMAGE_CHUNK_HEAD],
-                       uint64_t chunk,
-                       const void *data,
-                       uint32_t size);
+bool snapshot_chunk_check(const uint8_t in[SNAPSHOT_CHUNK_HEADER],
+                          uint64_t chunk,
+                          const void *data,
+                          uint32_t size);
 /* Size of the whole file for an image of so many bytes. */
-uint64_t image_file_bytes(uint64_t image_bytes);
+uint64_t snapshot_file_bytes(uint64_t snapshot_bytes);
 static inline uint64_t
-image_chunk_offset(uint64_t chunk)
+snapshot_chunk_offset(uint64_t chunk)
 {
-    return IMAGE_HEAD_BYTES + chunk * (IMAGE_CHUNK_HEAD + IMAGE_CHUNK_BYTES);
+    return SNAPSHOT_FILE_HEADER_BYTES +
+           chunk * (SNAPSHOT_CHUNK_HEADER + SNAPSHOT_CHUNK_BYTES);
 }
 
 #endif

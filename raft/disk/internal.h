@@ -26,10 +26,10 @@
 #include <pthread.h>
 #include <semaphore.h>
 
-#define DISK_IMAGES_MAX   16
-#define DISK_TERM_UNKNOWN UINT64_MAX
-#define DISK_SALVAGED_MAX 64 /* records with damaged bodies in one log */
-#define DISK_NAME_MAX     48
+#define DISK_SNAPSHOTS_MAX 16
+#define DISK_TERM_UNKNOWN  UINT64_MAX
+#define DISK_SALVAGED_MAX  64 /* records with damaged bodies in one log */
+#define DISK_NAME_MAX      48
 
 /* ---- mail between the threads ----
  *
@@ -43,15 +43,15 @@ enum disk_job_kind {
     JOB_READY,   /* writer, from the helper: a segment that was made */
     JOB_SYNCED,  /* writer, from the syncer */
     JOB_INSTALL, /* writer: incoming snapshot in force, segments removed */
-    JOB_NOTE,    /* writer: says that it came to here */
+    JOB_BARRIER, /* writer: says that it came to here */
     JOB_PREPARE, /* helper: make a segment */
     JOB_FORGET,  /* helper: those below are not needed any more */
     JOB_REMOVE_SEGMENT,
-    JOB_IMAGE_BEGIN,
-    JOB_IMAGE_WRITE,
-    JOB_IMAGE_FINISH,
-    JOB_IMAGE_CANCEL,
-    JOB_IMAGE_REMOVE,
+    JOB_SNAPSHOT_BEGIN,
+    JOB_SNAPSHOT_WRITE,
+    JOB_SNAPSHOT_FINISH,
+    JOB_SNAPSHOT_CANCEL,
+    JOB_SNAPSHOT_REMOVE,
     JOB_QUIT,
 };
 
@@ -63,7 +63,7 @@ enum disk_busy {
 };
 
 struct disk_record {
-    uint8_t head[RECORD_HEAD_BYTES];
+    uint8_t header[DISK_RECORD_HEADER_BYTES];
     struct blob *blob; /* NULL: empty */
     uint32_t offset;
     uint32_t size;
@@ -93,7 +93,7 @@ enum disk_done_kind {
     DONE_WRITTEN,
     DONE_SYNCED,
     DONE_FAILED,
-    DONE_IMAGE, /* event and meta */
+    DONE_SNAPSHOT, /* event and meta */
     DONE_INSTALLED,
 };
 
@@ -106,7 +106,7 @@ struct disk_done {
     uint64_t generation;
     bool is_incoming;
     enum rlog_snapshot_event event;
-    enum status why;
+    enum status status;
     struct rlog_snapshot_meta *meta;
     char text[160];
 };
@@ -114,7 +114,7 @@ struct disk_done {
 /* ---- the disk ---- */
 
 /* Where an entry is. */
-struct disk_place {
+struct disk_location {
     uint64_t segment;
     uint32_t offset; /* of the record's head */
     uint32_t size;   /* of the payload */
@@ -134,7 +134,7 @@ struct disk_salvaged {
 };
 
 /* A complete snapshot. */
-struct disk_image {
+struct disk_snapshot {
     struct rlog_snapshot_meta meta; /* index 0: the row is free */
     int fd;                         /* -1 until it is first read */
     unsigned holds;
@@ -144,7 +144,7 @@ struct disk_thread {
     pthread_t thread;
     bool is_running;
     struct mailbox box;
-    sem_t bell;
+    sem_t wakeup;
 };
 
 struct disk {
@@ -154,8 +154,8 @@ struct disk {
     uint64_t node_id;
     uint64_t cluster; /* first eight bytes of its id */
     size_t segment_bytes;
-    void (*bell)(void *ctx);
-    void *bell_ctx;
+    void (*wakeup)(void *ctx);
+    void *wakeup_ctx;
     int dir_fd;
     int log_fd;
     int snap_fd;
@@ -177,8 +177,8 @@ struct disk {
     /* Core thread: the log as planned. */
     uint64_t first;
     uint64_t last;
-    struct disk_place *places; /* ring */
-    uint64_t places_mask;
+    struct disk_location *locations; /* ring */
+    uint64_t locations_mask;
     struct disk_segment *segments; /* ascending; the last one is written */
     size_t segment_count;
     size_t segment_capacity;
@@ -192,28 +192,28 @@ struct disk {
     uint64_t read_segment;
 
     /* Core thread: snapshots. */
-    struct disk_image images[DISK_IMAGES_MAX];
+    struct disk_snapshot snapshots[DISK_SNAPSHOTS_MAX];
     uint64_t newest;
-    bool is_newest_good; /* written and read back by this process */
+    bool is_newest_valid; /* written and read back by this process */
     uint64_t local_generation;
     uint64_t incoming_generation;
     bool is_incoming;
     struct rlog_snapshot_meta incoming;
     struct blob *chunk; /* last one read */
-    uint64_t chunk_image;
+    uint64_t chunk_snapshot;
     uint64_t chunk_number;
 
     struct disk_thread writer;
-    struct disk_thread helper;
+    struct disk_thread background;
     struct disk_thread syncer;
     struct mailbox done;
     bool is_failed; /* delivered */
     _Atomic uint64_t waiting_bytes;
-    _Atomic uint64_t image_backlog;
+    _Atomic uint64_t snapshot_backlog;
     _Atomic bool is_full;
     _Atomic bool is_starved; /* the writer stands in the middle of a write */
     _Atomic uint64_t busy_since_us[DISK_BUSY_COUNT]; /* a write or sync runs; 0 */
-    _Atomic uint64_t busy_most_us; /* the longest one since the last look */
+    _Atomic uint64_t busy_max_us; /* the longest one since the last look */
     uint64_t capacity_bytes;
     uint32_t reserve; /* which of its files are there, bits: the helper thread's */
     uint32_t reserve_want;
@@ -225,7 +225,7 @@ struct disk {
 
 /* What is found in the log's segments when it is opened. */
 struct disk_scan_entry {
-    struct disk_place place;
+    struct disk_location location;
     uint64_t term;
     uint8_t type;
     bool is_sync;
@@ -256,28 +256,29 @@ struct disk_scan {
 struct disk *disk_new(const struct disk_options *o);
 void disk_free(struct disk *d);
 enum status disk_open_directory(struct disk *d, struct disk_error *e) MUST_USE;
-enum status disk_open_folders(struct disk *d, struct disk_error *e) MUST_USE;
+enum status disk_open_dirs(struct disk *d, struct disk_error *e) MUST_USE;
 
 /* file.c: 0 or -1 with errno, unless said. Names are relative to a directory. */
 void disk_error_set(struct disk_error *e, const char *format, ...) PRINTF_LIKE(2, 3);
 /* Where the damage is: folder may be "". */
-void disk_error_place(struct disk_error *e,
-                      const char *folder,
-                      const char *name,
-                      uint64_t at);
+void disk_error_set_location(struct disk_error *e,
+                             const char *dir,
+                             const char *name,
+                             uint64_t at);
 enum status disk_errno_status(int error); /* ENOSPC, EDQUOT: ST_FULL; else ST_IO */
 void disk_segment_name(uint64_t number, char out[DISK_NAME_MAX]);
-void disk_image_name(const struct rlog_snapshot_meta *m, char out[DISK_NAME_MAX]);
+void disk_snapshot_name(const struct rlog_snapshot_meta *m, char out[DISK_NAME_MAX]);
 const char *disk_temporary_name(bool is_incoming);
 bool disk_segment_parse(const char *name, uint64_t *ret_number);
-bool disk_image_parse(const char *name, uint64_t *ret_index, uint64_t *ret_term);
+bool disk_snapshot_parse(const char *name, uint64_t *ret_index, uint64_t *ret_term);
 /* What is left of a write: after a failure it can go on with it. */
-struct disk_left {
+struct disk_pending_write {
     struct iovec *iov;
     int count;
     uint64_t offset;
 };
-int disk_write_on(const struct disk_sys *sys, int fd, struct disk_left *left);
+int
+disk_write_resume(const struct disk_sys *sys, int fd, struct disk_pending_write *left);
 int disk_write_at(
     const struct disk_sys *sys, int fd, const void *data, size_t size, uint64_t offset);
 /* Reads exactly size bytes; 1 when the file ends before. */
@@ -291,13 +292,13 @@ int disk_replace_file(const struct disk_sys *sys,
 /* A segment with its head, allocated and durable under its name. -1 with errno. */
 int disk_make_segment(const struct disk_sys *sys,
                       int log_fd,
-                      const struct segment_head *head,
+                      const struct segment_header *header,
                       uint64_t bytes);
 /* The same of "next.tmp", open as fd; takes fd. */
 int disk_finish_segment(const struct disk_sys *sys,
                         int log_fd,
                         int fd,
-                        const struct segment_head *head);
+                        const struct segment_header *header);
 uint64_t disk_salt(uint64_t base, uint64_t number);
 void disk_fill_system(struct disk_sys *out, const struct disk_sys *in);
 
@@ -313,18 +314,18 @@ disk_read_boot(struct disk *d, const char *boot_id, struct disk_error *e) MUST_U
 enum status disk_write_boot(struct disk *d) MUST_USE;
 
 /* quarantine.c: makes a name that is not taken; finishes what was begun. */
-enum status disk_finish_aside(struct disk *d,
-                              char ret_name[DISK_ASIDE_NAME_BYTES],
-                              struct disk_error *e) MUST_USE;
-bool disk_aside_parse(const char *name, int64_t *ret_time);
+enum status disk_finish_quarantine(struct disk *d,
+                                   char ret_name[DISK_QUARANTINE_NAME_BYTES],
+                                   struct disk_error *e) MUST_USE;
+bool disk_quarantine_parse(const char *name, int64_t *ret_time);
 enum status
-disk_check_asides(struct disk *d, bool is_hourly, struct disk_error *e) MUST_USE;
+disk_check_quarantines(struct disk *d, bool is_hourly, struct disk_error *e) MUST_USE;
 /* "quarantine" with why and the small files; then its name by date. */
 enum status
-disk_make_aside(struct disk *d, const char *why, struct disk_error *e) MUST_USE;
-enum status disk_name_aside(struct disk *d,
-                            char ret_name[DISK_ASIDE_NAME_BYTES],
-                            struct disk_error *e) MUST_USE;
+disk_make_quarantine(struct disk *d, const char *reason, struct disk_error *e) MUST_USE;
+enum status disk_name_quarantine(struct disk *d,
+                                 char ret_name[DISK_QUARANTINE_NAME_BYTES],
+                                 struct disk_error *e) MUST_USE;
 
 /* scan.c: reads every segment; changes nothing. ST_CORRUPT names file and offset. */
 enum status
@@ -348,30 +349,31 @@ bool disk_get_record(const struct disk *d,
                      const struct disk_segment *segment,
                      const uint8_t *bytes,
                      uint64_t offset,
-                     struct record_head *h) MUST_USE;
+                     struct record_header *h) MUST_USE;
 bool disk_is_salvaged(const struct disk *d, uint64_t segment, uint64_t offset);
 
 /* reserve.c; -1 with errno. is_size_free: segments may be made smaller. */
 void disk_reserve_open(struct disk *d, bool is_size_free);
-int disk_reserve_segment(struct disk *d, const struct segment_head *head);
+int disk_reserve_segment(struct disk *d, const struct segment_header *header);
 /* One file is removed; false: there is none left. */
-bool disk_reserve_give(struct disk *d);
+bool disk_reserve_release(struct disk *d);
 /* Makes what is missing, and d->is_full. is_log_waiting: a segment is missing. */
-void disk_reserve_tend(struct disk *d, bool is_log_waiting);
+void disk_reserve_refill(struct disk *d, bool is_log_waiting);
 
 /* recovery.c */
-enum status disk_find_images(struct disk *d, struct disk_error *e) MUST_USE;
+enum status disk_find_snapshots(struct disk *d, struct disk_error *e) MUST_USE;
 /* Its head, and that the file is as long as it says. */
-enum status disk_check_image(struct disk *d,
-                             const char *name,
-                             struct rlog_snapshot_meta *meta) MUST_USE;
+enum status disk_check_snapshot(struct disk *d,
+                                const char *name,
+                                struct rlog_snapshot_meta *meta) MUST_USE;
 /* All of it; ST_CORRUPT with the offset. */
-enum status disk_verify_image(struct disk *d,
-                              const char *name,
-                              struct rlog_snapshot_meta *meta,
-                              uint64_t *ret_offset) MUST_USE;
+enum status disk_verify_snapshot(struct disk *d,
+                                 const char *name,
+                                 struct rlog_snapshot_meta *meta,
+                                 uint64_t *ret_offset) MUST_USE;
 /* Their names, the newest first. */
-unsigned disk_list_images(struct disk *d, char names[DISK_IMAGES_MAX][DISK_NAME_MAX]);
+unsigned disk_list_snapshots(struct disk *d,
+                             char names[DISK_SNAPSHOTS_MAX][DISK_NAME_MAX]);
 /* R9, and what else must hold between snapshot, log and meta. */
 enum status disk_check_joined(struct disk *d,
                               const struct disk_scan *s,
@@ -382,41 +384,42 @@ disk_settle_found(struct disk *d, struct disk_scan *s, struct disk_error *e) MUS
 
 /* read.c */
 enum status disk_read_entry(void *ctx, uint64_t index, struct rlog_entry *ret_entry);
-enum status disk_read_image(
-    void *ctx, uint64_t index, uint64_t offset, size_t max, struct blob **ret_piece);
-struct disk_image *disk_image_find(struct disk *d, uint64_t index);
-void disk_add_image(struct disk *d, const struct rlog_snapshot_meta *meta);
-void disk_reap_images(struct disk *d);
+enum status disk_read_snapshot(
+    void *ctx, uint64_t index, uint64_t offset, size_t max, struct blob **ret_chunk);
+struct disk_snapshot *disk_snapshot_find(struct disk *d, uint64_t index);
+void disk_add_snapshot(struct disk *d, const struct rlog_snapshot_meta *meta);
+void disk_reap_snapshots(struct disk *d);
 void disk_forget_fds(struct disk *d);
 
 /* snapshot_write.c, helper thread */
-struct image_writer;
-struct image_writer *image_writer_new(struct disk *d, bool is_incoming);
-void image_writer_free(struct image_writer *w);
-void image_writer_begin(struct image_writer *w, struct disk_job *job);
-void image_writer_write(struct image_writer *w, struct disk_job *job);
-void image_writer_finish(struct image_writer *w, struct disk_job *job);
-void image_writer_cancel(struct image_writer *w, uint64_t generation);
+struct disk_snapshot_writer;
+struct disk_snapshot_writer *disk_snapshot_writer_new(struct disk *d, bool is_incoming);
+void disk_snapshot_writer_free(struct disk_snapshot_writer *w);
+void disk_snapshot_writer_begin(struct disk_snapshot_writer *w, struct disk_job *job);
+void disk_snapshot_writer_write(struct disk_snapshot_writer *w, struct disk_job *job);
+void disk_snapshot_writer_finish(struct disk_snapshot_writer *w, struct disk_job *job);
+void disk_snapshot_writer_cancel(struct disk_snapshot_writer *w, uint64_t generation);
 
 /* plan.c */
 extern const struct rlog_disk_ops disk_ops;
 void disk_add_segment(struct disk *d, uint64_t number, uint64_t salt, uint64_t bytes);
 void disk_prepare_next(struct disk *d);
-void disk_set_place(struct disk *d, uint64_t index, const struct disk_place *place);
+void
+disk_set_location(struct disk *d, uint64_t index, const struct disk_location *place);
 
 /* thread.c */
 struct disk_job *disk_job_new(enum disk_job_kind kind, uint32_t count);
 void disk_job_free(struct disk_job *job);
 void disk_post(struct disk_thread *t, struct disk_job *job);
 /* Until it has mail: true. Or, if wait_ms is not 0, so long: false. */
-bool disk_wait_bell(struct disk_thread *t, uint64_t wait_ms);
+bool disk_wait_wakeup(struct disk_thread *t, uint64_t wait_ms);
 void disk_report(struct disk *d, struct disk_done *done);
 struct disk_done *disk_done_new(enum disk_done_kind kind);
 void disk_report_failure(struct disk *d, const char *what, int error);
 bool disk_start_threads(struct disk *d);
 void disk_stop_threads(struct disk *d);
 void *disk_writer_run(void *ctx);
-void *disk_helper_run(void *ctx);
+void *disk_background_run(void *ctx);
 void *disk_syncer_run(void *ctx);
 /* sync.c: 0 or -1 with errno */
 int disk_timed_sync(struct disk *d, enum disk_busy who, int fd, uint64_t *ret_micros);
@@ -424,6 +427,6 @@ int disk_timed_sync(struct disk *d, enum disk_busy who, int fd, uint64_t *ret_mi
 void disk_begin_busy(struct disk *d, enum disk_busy who);
 uint64_t disk_end_busy(struct disk *d, enum disk_busy who);
 uint64_t disk_micros_now(void); /* monotonic */
-void disk_look_at_health(void *ctx, struct rlog_disk_health *ret_health);
+void disk_get_health(void *ctx, struct rlog_disk_health *ret_health);
 
 #endif

@@ -77,7 +77,7 @@ disk_read_meta(struct disk *d, struct disk_error *e)
     if (st[0] != ST_OK && st[1] != ST_OK) {
         disk_error_set(e, "%s/%s and %s/%s: both damaged", d->dir, meta_name[0], d->dir,
                        meta_name[1]);
-        disk_error_place(e, "", meta_name[0], 0);
+        disk_error_set_location(e, "", meta_name[0], 0);
         e->is_final = true;
         return ST_CORRUPT;
     }

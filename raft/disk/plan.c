@@ -41,7 +41,7 @@ disk_prepare_next(struct disk *d)
     job->segment = d->next_segment;
     job->salt = disk_salt(d->salt_base, job->segment);
     job->bytes = d->segment_bytes;
-    disk_post(&d->helper, job);
+    disk_post(&d->background, job);
 }
 
 static void
@@ -51,26 +51,26 @@ rotate(struct disk *d)
     job->segment = d->next_segment;
     disk_add_segment(d, d->next_segment, disk_salt(d->salt_base, d->next_segment),
                      d->segment_bytes);
-    d->offset = SEGMENT_HEAD_BYTES;
+    d->offset = SEGMENT_HEADER_BYTES;
     d->next_segment++;
     disk_post(&d->writer, job);
     disk_prepare_next(d);
 }
 
 void
-disk_set_place(struct disk *d, uint64_t index, const struct disk_place *place)
+disk_set_location(struct disk *d, uint64_t index, const struct disk_location *place)
 {
     assert(index >= d->first && index <= d->last + 1);
-    if (index - d->first > d->places_mask) {
-        uint64_t mask = d->places_mask * 2 + 1;
-        struct disk_place *places = mem_calloc(mask + 1, sizeof *places);
+    if (index - d->first > d->locations_mask) {
+        uint64_t mask = d->locations_mask * 2 + 1;
+        struct disk_location *places = mem_calloc(mask + 1, sizeof *places);
         for (uint64_t i = d->first; i < index; i++)
-            places[i & mask] = d->places[i & d->places_mask];
-        mem_free(d->places);
-        d->places = places;
-        d->places_mask = mask;
+            places[i & mask] = d->locations[i & d->locations_mask];
+        mem_free(d->locations);
+        d->locations = places;
+        d->locations_mask = mask;
     }
-    d->places[index & d->places_mask] = *place;
+    d->locations[index & d->locations_mask] = *place;
     d->last = index;
 }
 
@@ -83,7 +83,7 @@ count_fitting(const struct disk *d, const struct rlog_entry *entries, uint32_t c
     for (; n < count && n < RECORDS_PER_JOB; n++) {
         uint64_t end = offset + record_bytes(entries[n].size);
         /* A record larger than a segment has one for itself. */
-        if (end > d->segment_bytes && offset != SEGMENT_HEAD_BYTES)
+        if (end > d->segment_bytes && offset != SEGMENT_HEADER_BYTES)
             break;
         offset = end;
     }
@@ -100,10 +100,10 @@ post_append(struct disk *d, const struct rlog_entry *entries, uint32_t count)
     for (uint32_t i = 0; i < count; i++) {
         const struct rlog_entry *e = &entries[i];
         struct disk_record *r = &job->records[i];
-        struct disk_place place = {segment->number, (uint32_t)d->offset, e->size};
+        struct disk_location place = {segment->number, (uint32_t)d->offset, e->size};
         d->position++;
         job->has_unsynced = job->has_unsynced || !e->is_sync;
-        struct record_head head = {
+        struct record_header header = {
             .size = e->size,
             .crc = e->crc,
             .type = (uint8_t)e->type,
@@ -113,11 +113,11 @@ post_append(struct disk *d, const struct rlog_entry *entries, uint32_t count)
             .term = e->term,
             .synced = d->number_base + d->synced_position,
         };
-        record_head_put(r->head, &head, segment->salt);
+        record_header_put(r->header, &header, segment->salt);
         r->blob = e->size == 0 ? NULL : blob_get(e->blob);
         r->offset = e->offset;
         r->size = e->size;
-        disk_set_place(d, e->index, &place);
+        disk_set_location(d, e->index, &place);
         d->offset += record_bytes(e->size);
     }
     job->bytes = d->offset - job->offset;
@@ -161,12 +161,12 @@ op_trim(void *ctx, uint64_t keep_first)
     assert(keep_first >= d->first && keep_first <= d->last + 1);
     d->first = keep_first;
     if (d->first <= d->last)
-        keep = d->places[d->first & d->places_mask].segment;
+        keep = d->locations[d->first & d->locations_mask].segment;
     size_t gone = 0;
     for (; d->segments[gone].number < keep; gone++) {
         struct disk_job *job = disk_job_new(JOB_REMOVE_SEGMENT, 0);
         job->segment = d->segments[gone].number;
-        disk_post(&d->helper, job);
+        disk_post(&d->background, job);
     }
     d->segment_count -= gone;
     memmove(d->segments, d->segments + gone, d->segment_count * sizeof *d->segments);
@@ -177,7 +177,7 @@ op_trim(void *ctx, uint64_t keep_first)
 /* ---- snapshots ---- */
 
 static struct disk_job *
-image_job(struct disk *d, enum disk_job_kind kind, bool is_incoming)
+snapshot_job(struct disk *d, enum disk_job_kind kind, bool is_incoming)
 {
     struct disk_job *job = disk_job_new(kind, 0);
     job->is_incoming = is_incoming;
@@ -198,34 +198,34 @@ op_snapshot_begin(void *ctx, const struct rlog_snapshot_meta *meta)
 {
     struct disk *d = ctx;
     d->local_generation++;
-    struct disk_job *job = image_job(d, JOB_IMAGE_BEGIN, false);
+    struct disk_job *job = snapshot_job(d, JOB_SNAPSHOT_BEGIN, false);
     job->meta = copy_meta(meta);
-    disk_post(&d->helper, job);
+    disk_post(&d->background, job);
 }
 
 static void
-op_snapshot_write(void *ctx, struct blob *piece)
+op_snapshot_write(void *ctx, struct blob *chunk)
 {
     struct disk *d = ctx;
-    struct disk_job *job = image_job(d, JOB_IMAGE_WRITE, false);
-    job->one.blob = piece;
-    job->one.size = piece->size;
-    atomic_fetch_add(&d->image_backlog, piece->size);
-    disk_post(&d->helper, job);
+    struct disk_job *job = snapshot_job(d, JOB_SNAPSHOT_WRITE, false);
+    job->one.blob = chunk;
+    job->one.size = chunk->size;
+    atomic_fetch_add(&d->snapshot_backlog, chunk->size);
+    disk_post(&d->background, job);
 }
 
 static void
 op_snapshot_finish(void *ctx)
 {
     struct disk *d = ctx;
-    disk_post(&d->helper, image_job(d, JOB_IMAGE_FINISH, false));
+    disk_post(&d->background, snapshot_job(d, JOB_SNAPSHOT_FINISH, false));
 }
 
 static void
 op_snapshot_cancel(void *ctx)
 {
     struct disk *d = ctx;
-    disk_post(&d->helper, image_job(d, JOB_IMAGE_CANCEL, false));
+    disk_post(&d->background, snapshot_job(d, JOB_SNAPSHOT_CANCEL, false));
     d->local_generation++;
 }
 
@@ -233,7 +233,7 @@ static uint64_t
 op_snapshot_backlog(void *ctx)
 {
     struct disk *d = ctx;
-    return atomic_load(&d->image_backlog);
+    return atomic_load(&d->snapshot_backlog);
 }
 
 static void
@@ -244,28 +244,28 @@ op_incoming_begin(void *ctx, const struct rlog_snapshot_meta *meta)
     d->is_incoming = true;
     d->incoming = *meta;
     d->incoming_generation++;
-    struct disk_job *job = image_job(d, JOB_IMAGE_BEGIN, true);
+    struct disk_job *job = snapshot_job(d, JOB_SNAPSHOT_BEGIN, true);
     job->meta = copy_meta(meta);
-    disk_post(&d->helper, job);
+    disk_post(&d->background, job);
 }
 
 static void
 op_incoming_write(void *ctx, struct blob *blob, uint32_t offset, uint32_t size)
 {
     struct disk *d = ctx;
-    struct disk_job *job = image_job(d, JOB_IMAGE_WRITE, true);
+    struct disk_job *job = snapshot_job(d, JOB_SNAPSHOT_WRITE, true);
     assert(d->is_incoming);
     job->one.blob = blob_get(blob);
     job->one.offset = offset;
     job->one.size = size;
-    disk_post(&d->helper, job);
+    disk_post(&d->background, job);
 }
 
 static void
 op_incoming_finish(void *ctx)
 {
     struct disk *d = ctx;
-    disk_post(&d->helper, image_job(d, JOB_IMAGE_FINISH, true));
+    disk_post(&d->background, snapshot_job(d, JOB_SNAPSHOT_FINISH, true));
 }
 
 static void
@@ -274,7 +274,7 @@ op_incoming_cancel(void *ctx)
     struct disk *d = ctx;
     if (!d->is_incoming)
         return;
-    disk_post(&d->helper, image_job(d, JOB_IMAGE_CANCEL, true));
+    disk_post(&d->background, snapshot_job(d, JOB_SNAPSHOT_CANCEL, true));
     d->incoming_generation++;
     d->is_incoming = false;
 }
@@ -287,20 +287,20 @@ op_incoming_install(void *ctx)
     struct disk_job *job = disk_job_new(JOB_INSTALL, (uint32_t)d->segment_count);
     for (size_t i = 0; i < d->segment_count; i++) {
         memset(&job->records[i], 0, sizeof job->records[i]);
-        put_u64(job->records[i].head, d->segments[i].number);
+        put_u64(job->records[i].header, d->segments[i].number);
     }
     job->meta = copy_meta(&d->incoming);
     disk_post(&d->writer, job);
     /* After it: now the writer waits for none of these. */
     job = disk_job_new(JOB_FORGET, 0);
     job->segment = d->next_segment;
-    disk_post(&d->helper, job);
+    disk_post(&d->background, job);
     disk_forget_fds(d);
     d->segment_count = 0;
     d->first = d->incoming.index + 1;
     d->last = d->incoming.index;
     rotate(d);
-    job = disk_job_new(JOB_NOTE, 0);
+    job = disk_job_new(JOB_BARRIER, 0);
     job->meta = copy_meta(&d->incoming);
     disk_post(&d->writer, job);
 }
@@ -308,18 +308,18 @@ op_incoming_install(void *ctx)
 static void
 op_snapshot_hold(void *ctx, uint64_t index)
 {
-    struct disk_image *image = disk_image_find(ctx, index);
-    assert(index != 0 && image != NULL);
-    image->holds++;
+    struct disk_snapshot *snapshot = disk_snapshot_find(ctx, index);
+    assert(index != 0 && snapshot != NULL);
+    snapshot->holds++;
 }
 
 static void
 op_snapshot_release(void *ctx, uint64_t index)
 {
-    struct disk_image *image = disk_image_find(ctx, index);
-    assert(index != 0 && image != NULL && image->holds > 0);
-    image->holds--;
-    disk_reap_images(ctx);
+    struct disk_snapshot *snapshot = disk_snapshot_find(ctx, index);
+    assert(index != 0 && snapshot != NULL && snapshot->holds > 0);
+    snapshot->holds--;
+    disk_reap_snapshots(ctx);
 }
 
 static void
@@ -331,7 +331,7 @@ op_found_done(void *ctx)
 }
 
 static void
-op_gate_opened(void *ctx)
+op_recovery_done(void *ctx)
 {
     struct disk *d = ctx;
     /* Not written, here and below: the next start is gated for nothing, that is all. */
@@ -367,10 +367,10 @@ const struct rlog_disk_ops disk_ops = {
     .incoming_finish = op_incoming_finish,
     .incoming_cancel = op_incoming_cancel,
     .incoming_install = op_incoming_install,
-    .snapshot_read = disk_read_image,
+    .snapshot_read = disk_read_snapshot,
     .snapshot_hold = op_snapshot_hold,
     .snapshot_release = op_snapshot_release,
     .found_done = op_found_done,
-    .gate_opened = op_gate_opened,
-    .health = disk_look_at_health,
+    .recovery_done = op_recovery_done,
+    .health = disk_get_health,
 };

@@ -49,7 +49,7 @@ exists(int dir_fd, const char *name)
 
 /* "quarantine-20261130T120000Z" and, when that was taken, "-2" and so on after it. */
 bool
-disk_aside_parse(const char *name, int64_t *ret_time)
+disk_quarantine_parse(const char *name, int64_t *ret_time)
 {
     struct tm tm = {0};
     if (strncmp(name, "quarantine-", 11) != 0)
@@ -70,15 +70,15 @@ now_utc(void)
 }
 
 /* How many there are: all, and of the last hour; the first and the last name. */
-struct asides {
+struct quarantines {
     unsigned count;
     unsigned recent;
-    char first[DISK_ASIDE_NAME_BYTES];
-    char last[DISK_ASIDE_NAME_BYTES];
+    char first[DISK_QUARANTINE_NAME_BYTES];
+    char last[DISK_QUARANTINE_NAME_BYTES];
 };
 
 static int
-count_asides(struct disk *d, struct asides *a)
+count_quarantines(struct disk *d, struct quarantines *a)
 {
     memset(a, 0, sizeof *a);
     int fd = openat(d->dir_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -93,7 +93,7 @@ count_asides(struct disk *d, struct asides *a)
     while ((entry = readdir(dir)) != NULL) {
         int64_t at;
         if (strlen(entry->d_name) >= sizeof a->first ||
-            !disk_aside_parse(entry->d_name, &at))
+            !disk_quarantine_parse(entry->d_name, &at))
             continue;
         a->count++;
         a->recent += at > now - HOUR_SECS && at <= now + HOUR_SECS;
@@ -107,19 +107,19 @@ count_asides(struct disk *d, struct asides *a)
 }
 
 enum status
-disk_check_asides(struct disk *d, bool is_hourly, struct disk_error *e)
+disk_check_quarantines(struct disk *d, bool is_hourly, struct disk_error *e)
 {
-    struct asides a;
-    if (count_asides(d, &a) != 0)
+    struct quarantines a;
+    if (count_quarantines(d, &a) != 0)
         return fail(d, e, "listing");
-    if (a.count >= DISK_ASIDES_MAX) {
+    if (a.count >= DISK_QUARANTINES_MAX) {
         disk_error_set(e,
                        "%s: %u logs were set aside already, %s to %s: move away those "
                        "that are not needed",
                        d->dir, a.count, a.first, a.last);
         return ST_RANGE;
     }
-    if (is_hourly && a.recent >= DISK_ASIDES_PER_HOUR) {
+    if (is_hourly && a.recent >= DISK_QUARANTINES_PER_HOUR) {
         disk_error_set(e,
                        "%s: %u logs were set aside within an hour, the last one is %s: "
                        "is the disk sound?",
@@ -143,7 +143,7 @@ copy_small(struct disk *d, int to_fd, const char *name)
 
 /* For people. On a full disk it goes without: the log line has said it, too. */
 static void
-write_why(struct disk *d, int to_fd, const char *why)
+write_reason(struct disk *d, int to_fd, const char *reason)
 {
     char date[40];
     char text[1024];
@@ -152,7 +152,7 @@ write_why(struct disk *d, int to_fd, const char *why)
     int size = snprintf(text, sizeof text,
                         "This log was set aside; the node went on without it.\n"
                         "date: %s\nnode: %" PRIu64 "\nversion: %s\nreason: %.640s\n",
-                        date, d->node_id, version_text(), why);
+                        date, d->node_id, version_text(), reason);
     (void)disk_replace_file(&d->sys, to_fd, "reason", text, (size_t)size);
     for (size_t i = 0; i < sizeof copied / sizeof copied[0]; i++)
         copy_small(d, to_fd, copied[i]);
@@ -160,11 +160,11 @@ write_why(struct disk *d, int to_fd, const char *why)
 
 /* A name by date that is not taken. */
 enum status
-disk_name_aside(struct disk *d,
-                char ret_name[DISK_ASIDE_NAME_BYTES],
-                struct disk_error *e)
+disk_name_quarantine(struct disk *d,
+                     char ret_name[DISK_QUARANTINE_NAME_BYTES],
+                     struct disk_error *e)
 {
-    char name[DISK_ASIDE_NAME_BYTES];
+    char name[DISK_QUARANTINE_NAME_BYTES];
     struct tm tm = now_utc();
     strftime(name, sizeof name, "quarantine-%Y%m%dT%H%M%SZ", &tm);
     size_t size = strlen(name);
@@ -179,7 +179,9 @@ disk_name_aside(struct disk *d,
 
 /* Steps 3 and 4. */
 static enum status
-move_away(struct disk *d, char ret_name[DISK_ASIDE_NAME_BYTES], struct disk_error *e)
+move_away(struct disk *d,
+          char ret_name[DISK_QUARANTINE_NAME_BYTES],
+          struct disk_error *e)
 {
     int fd = openat(d->dir_fd, "quarantine", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT)
@@ -198,13 +200,13 @@ move_away(struct disk *d, char ret_name[DISK_ASIDE_NAME_BYTES], struct disk_erro
         rv = d->sys.fsync(d->dir_fd);
     enum status st = rv == 0 ? ST_OK : fail(d, e, "moving");
     close(fd);
-    return st == ST_OK ? disk_name_aside(d, ret_name, e) : st;
+    return st == ST_OK ? disk_name_quarantine(d, ret_name, e) : st;
 }
 
 enum status
-disk_finish_aside(struct disk *d,
-                  char ret_name[DISK_ASIDE_NAME_BYTES],
-                  struct disk_error *e)
+disk_finish_quarantine(struct disk *d,
+                       char ret_name[DISK_QUARANTINE_NAME_BYTES],
+                       struct disk_error *e)
 {
     ret_name[0] = 0;
     enum status st = move_away(d, ret_name, e);
@@ -224,13 +226,13 @@ disk_finish_aside(struct disk *d,
 
 /* Step 1. An "quarantine" that holds a log already is not ours to fill. */
 enum status
-disk_make_aside(struct disk *d, const char *why, struct disk_error *e)
+disk_make_quarantine(struct disk *d, const char *reason, struct disk_error *e)
 {
-    char name[DISK_ASIDE_NAME_BYTES];
+    char name[DISK_QUARANTINE_NAME_BYTES];
     enum status st = ST_OK;
     if (exists(d->dir_fd, "quarantine/log") ||
         exists(d->dir_fd, "quarantine/snapshots"))
-        st = disk_name_aside(d, name, e);
+        st = disk_name_quarantine(d, name, e);
     if (st != ST_OK)
         return st;
     if (d->sys.mkdirat(d->dir_fd, "quarantine", 0700) != 0 && errno != EEXIST)
@@ -238,7 +240,7 @@ disk_make_aside(struct disk *d, const char *why, struct disk_error *e)
     int fd = openat(d->dir_fd, "quarantine", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return fail(d, e, "quarantine");
-    write_why(d, fd, why);
+    write_reason(d, fd, reason);
     int rv = d->sys.fsync(fd);
     if (rv == 0)
         rv = d->sys.fsync(d->dir_fd);
@@ -248,11 +250,11 @@ disk_make_aside(struct disk *d, const char *why, struct disk_error *e)
 }
 
 static enum status
-set_aside(struct disk *d,
-          const struct disk_options *o,
-          const char *why,
-          char ret_name[DISK_ASIDE_NAME_BYTES],
-          struct disk_error *e)
+quarantine(struct disk *d,
+           const struct disk_options *o,
+           const char *reason,
+           char ret_name[DISK_QUARANTINE_NAME_BYTES],
+           struct disk_error *e)
 {
     enum status st = disk_open_directory(d, e);
     if (st == ST_OK)
@@ -262,26 +264,26 @@ set_aside(struct disk *d,
     if (st == ST_OK)
         st = disk_check_owner(d, o, e);
     if (st == ST_OK && d->meta.rejoin != DISK_REJOIN_MOVING) {
-        st = disk_check_asides(d, true, e);
+        st = disk_check_quarantines(d, true, e);
         if (st == ST_OK)
-            st = disk_make_aside(d, why, e);
+            st = disk_make_quarantine(d, reason, e);
         d->meta.rejoin = DISK_REJOIN_MOVING;
         if (st == ST_OK && disk_write_meta(d) != ST_OK)
             st = fail(d, e, "meta");
     }
-    return st == ST_OK ? disk_finish_aside(d, ret_name, e) : st;
+    return st == ST_OK ? disk_finish_quarantine(d, ret_name, e) : st;
 }
 
 enum status
-disk_set_aside(const struct disk_options *options,
-               const char *why,
-               char ret_name[DISK_ASIDE_NAME_BYTES],
-               struct disk_error *ret_error)
+disk_quarantine(const struct disk_options *options,
+                const char *reason,
+                char ret_name[DISK_QUARANTINE_NAME_BYTES],
+                struct disk_error *ret_error)
 {
     memset(ret_error, 0, sizeof *ret_error);
     ret_name[0] = 0;
     struct disk *d = disk_new(options);
-    enum status st = set_aside(d, options, why, ret_name, ret_error);
+    enum status st = quarantine(d, options, reason, ret_name, ret_error);
     disk_free(d);
     return st;
 }

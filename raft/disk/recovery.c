@@ -25,57 +25,59 @@ fail(struct disk *d, struct disk_error *e, const char *what)
 }
 
 enum status
-disk_check_image(struct disk *d, const char *name, struct rlog_snapshot_meta *meta)
+disk_check_snapshot(struct disk *d, const char *name, struct rlog_snapshot_meta *meta)
 {
-    uint8_t head[IMAGE_HEAD_BYTES];
+    uint8_t header[SNAPSHOT_FILE_HEADER_BYTES];
     struct stat stat;
     uint64_t cluster;
     char right_name[DISK_NAME_MAX];
     int fd = openat(d->snap_fd, name, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return ST_IO;
-    int rv = disk_read_at(fd, head, sizeof head, 0);
+    int rv = disk_read_at(fd, header, sizeof header, 0);
     if (rv == 0)
         rv = fstat(fd, &stat);
     close(fd);
     if (rv != 0)
         return rv < 0 ? ST_IO : ST_CORRUPT;
-    enum status st = image_head_get(head, meta, &cluster);
+    enum status st = snapshot_header_get(header, meta, &cluster);
     if (st != ST_OK)
         return st;
-    disk_image_name(meta, right_name);
+    disk_snapshot_name(meta, right_name);
     if (cluster != d->cluster || strcmp(name, right_name) != 0 ||
-        (uint64_t)stat.st_size != image_file_bytes(meta->size_bytes))
+        (uint64_t)stat.st_size != snapshot_file_bytes(meta->size_bytes))
         return ST_CORRUPT;
     return ST_OK;
 }
 
 /* Every chunk, and the whole. ST_CORRUPT with the offset. */
 enum status
-disk_verify_image(struct disk *d,
-                  const char *name,
-                  struct rlog_snapshot_meta *meta,
-                  uint64_t *ret_offset)
+disk_verify_snapshot(struct disk *d,
+                     const char *name,
+                     struct rlog_snapshot_meta *meta,
+                     uint64_t *ret_offset)
 {
     *ret_offset = 0;
-    enum status st = disk_check_image(d, name, meta);
+    enum status st = disk_check_snapshot(d, name, meta);
     if (st != ST_OK)
         return st;
     int fd = openat(d->snap_fd, name, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return ST_IO;
-    uint8_t *chunk = mem_alloc(IMAGE_CHUNK_HEAD + IMAGE_CHUNK_BYTES);
+    uint8_t *chunk = mem_alloc(SNAPSHOT_CHUNK_HEADER + SNAPSHOT_CHUNK_BYTES);
     uint64_t left = meta->size_bytes;
     uint32_t crc = 0;
     for (uint64_t i = 0; st == ST_OK && left > 0; i++) {
-        uint32_t size = left < IMAGE_CHUNK_BYTES ? (uint32_t)left : IMAGE_CHUNK_BYTES;
-        *ret_offset = image_chunk_offset(i);
-        int rv = disk_read_at(fd, chunk, IMAGE_CHUNK_HEAD + size, *ret_offset);
+        uint32_t size =
+            left < SNAPSHOT_CHUNK_BYTES ? (uint32_t)left : SNAPSHOT_CHUNK_BYTES;
+        *ret_offset = snapshot_chunk_offset(i);
+        int rv = disk_read_at(fd, chunk, SNAPSHOT_CHUNK_HEADER + size, *ret_offset);
         if (rv < 0)
             st = ST_IO;
-        else if (rv > 0 || !image_chunk_check(chunk, i, chunk + IMAGE_CHUNK_HEAD, size))
+        else if (rv > 0 ||
+                 !snapshot_chunk_check(chunk, i, chunk + SNAPSHOT_CHUNK_HEADER, size))
             st = ST_CORRUPT;
-        crc = crc32c(crc, chunk + IMAGE_CHUNK_HEAD, size);
+        crc = crc32c(crc, chunk + SNAPSHOT_CHUNK_HEADER, size);
         left -= size;
     }
     mem_free(chunk);
@@ -85,7 +87,7 @@ disk_verify_image(struct disk *d,
 
 /* Their names, the newest first. */
 unsigned
-disk_list_images(struct disk *d, char names[DISK_IMAGES_MAX][DISK_NAME_MAX])
+disk_list_snapshots(struct disk *d, char names[DISK_SNAPSHOTS_MAX][DISK_NAME_MAX])
 {
     unsigned count = 0;
     int fd = openat(d->snap_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -94,16 +96,16 @@ disk_list_images(struct disk *d, char names[DISK_IMAGES_MAX][DISK_NAME_MAX])
     uint64_t index;
     uint64_t term;
     while (dir != NULL && (entry = readdir(dir)) != NULL) {
-        if (!disk_image_parse(entry->d_name, &index, &term))
+        if (!disk_snapshot_parse(entry->d_name, &index, &term))
             continue;
         unsigned at = count;
         while (at > 0 && strcmp(names[at - 1], entry->d_name) < 0)
             at--;
-        if (at == DISK_IMAGES_MAX)
+        if (at == DISK_SNAPSHOTS_MAX)
             continue;
-        if (count < DISK_IMAGES_MAX)
+        if (count < DISK_SNAPSHOTS_MAX)
             count++;
-        memmove(names[at + 1 < DISK_IMAGES_MAX ? at + 1 : at], names[at],
+        memmove(names[at + 1 < DISK_SNAPSHOTS_MAX ? at + 1 : at], names[at],
                 (count - at - 1) * sizeof names[0]);
         snprintf(names[at], DISK_NAME_MAX, "%.47s", entry->d_name);
     }
@@ -114,7 +116,7 @@ disk_list_images(struct disk *d, char names[DISK_IMAGES_MAX][DISK_NAME_MAX])
 
 /* The newest must be good; older ones only wait to be removed. */
 enum status
-disk_find_images(struct disk *d, struct disk_error *e)
+disk_find_snapshots(struct disk *d, struct disk_error *e)
 {
     char newest[DISK_NAME_MAX] = "";
     int fd = openat(d->snap_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -130,14 +132,14 @@ disk_find_images(struct disk *d, struct disk_error *e)
         uint64_t index;
         uint64_t term;
         struct rlog_snapshot_meta meta;
-        if (!disk_image_parse(entry->d_name, &index, &term))
+        if (!disk_snapshot_parse(entry->d_name, &index, &term))
             continue;
         /* Names in hexadecimal of one length: text order is index order. */
         if (strcmp(entry->d_name, newest) > 0)
             memcpy(newest, entry->d_name, 39);
-        if (count < DISK_IMAGES_MAX / 2 &&
-            disk_check_image(d, entry->d_name, &meta) == ST_OK) {
-            d->images[count].meta = meta;
+        if (count < DISK_SNAPSHOTS_MAX / 2 &&
+            disk_check_snapshot(d, entry->d_name, &meta) == ST_OK) {
+            d->snapshots[count].meta = meta;
             count++;
         }
     }
@@ -145,15 +147,15 @@ disk_find_images(struct disk *d, struct disk_error *e)
     if (newest[0] == 0)
         return ST_OK;
     struct rlog_snapshot_meta meta;
-    enum status st = disk_check_image(d, newest, &meta);
+    enum status st = disk_check_snapshot(d, newest, &meta);
     if (st != ST_OK) {
         disk_error_set(e, "%s/snapshots/%s: %s", d->dir, newest,
                        st == ST_VERSION ? "written by a newer version"
                                         : "at 0: damaged head, or not its size");
-        disk_error_place(e, "snapshots", newest, 0);
+        disk_error_set_location(e, "snapshots", newest, 0);
         return st;
     }
-    disk_add_image(d, &meta);
+    disk_add_snapshot(d, &meta);
     d->rlog.found.snapshot = meta;
     return ST_OK;
 }
@@ -170,7 +172,7 @@ static enum status
 hole(struct disk *d, struct disk_error *e, const char *what)
 {
     disk_error_set(e, "%s/log: %s", d->dir, what);
-    disk_error_place(e, "", "log", 0);
+    disk_error_set_location(e, "", "log", 0);
     return ST_CORRUPT;
 }
 
@@ -186,7 +188,7 @@ disk_check_joined(struct disk *d,
     *ret_discard = false;
     if (s->has_record && s->entries[s->count - 1].term > d->meta.term) {
         (void)hole(d, e, "an entry's term is above that of the meta files");
-        disk_error_place(e, "", "meta-1", 0);
+        disk_error_set_location(e, "", "meta-1", 0);
         return ST_CORRUPT;
     }
     const struct rlog_snapshot_meta *m = &d->rlog.found.snapshot;
@@ -274,10 +276,10 @@ take_entries(struct disk *d, const struct disk_scan *s, bool is_discarded)
     for (uint64_t i = 0; i < f->count; i++) {
         const struct disk_scan_entry *e = &s->entries[i];
         f->entries[i] = (struct rlog_found_entry){.term = e->term,
-                                                  .size = e->place.size,
+                                                  .size = e->location.size,
                                                   .type = e->type,
                                                   .is_sync = e->is_sync};
-        disk_set_place(d, f->first_index + i, &e->place);
+        disk_set_location(d, f->first_index + i, &e->location);
     }
     f->term = d->meta.term;
     f->vote = d->meta.vote;

@@ -19,11 +19,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define SMALL_DISK_BYTES    (UINT64_C(1) << 30)
-#define SEGMENT_LEAST_BYTES (1u << 20)
-#define PART_OF_DISK        8 /* a segment is at most such a part of the file system */
-#define MANY                4
-#define FEW                 1 /* on a small file system */
+#define SMALL_DISK_BYTES  (UINT64_C(1) << 30)
+#define SEGMENT_MIN_BYTES (1u << 20)
+#define PART_OF_DISK      8 /* a segment is at most such a part of the file system */
+#define MANY              4
+#define FEW               1 /* on a small file system */
 
 static void
 name_of(uint32_t i, char out[DISK_NAME_MAX])
@@ -59,7 +59,7 @@ disk_reserve_open(struct disk *d, bool is_size_free)
         uint64_t total = (uint64_t)s.f_blocks * s.f_frsize;
         if (total < SMALL_DISK_BYTES)
             d->reserve_want = FEW;
-        while (is_size_free && d->segment_bytes > SEGMENT_LEAST_BYTES &&
+        while (is_size_free && d->segment_bytes > SEGMENT_MIN_BYTES &&
                d->segment_bytes > total / PART_OF_DISK)
             d->segment_bytes /= 2;
         d->capacity_bytes = total;
@@ -93,7 +93,7 @@ take(struct disk *d, char name[DISK_NAME_MAX])
 }
 
 int
-disk_reserve_segment(struct disk *d, const struct segment_head *head)
+disk_reserve_segment(struct disk *d, const struct segment_header *header)
 {
     char name[DISK_NAME_MAX];
     if (!take(d, name)) {
@@ -103,11 +103,11 @@ disk_reserve_segment(struct disk *d, const struct segment_head *head)
     if (renameat(d->dir_fd, name, d->log_fd, "next.tmp") != 0)
         return -1;
     int fd = openat(d->log_fd, "next.tmp", O_RDWR | O_CLOEXEC);
-    return fd < 0 ? -1 : disk_finish_segment(&d->sys, d->log_fd, fd, head);
+    return fd < 0 ? -1 : disk_finish_segment(&d->sys, d->log_fd, fd, header);
 }
 
 bool
-disk_reserve_give(struct disk *d)
+disk_reserve_release(struct disk *d)
 {
     char name[DISK_NAME_MAX];
     if (!take(d, name))
@@ -177,15 +177,15 @@ refill(struct disk *d)
 }
 
 void
-disk_reserve_tend(struct disk *d, bool is_log_waiting)
+disk_reserve_refill(struct disk *d, bool is_log_waiting)
 {
     bool is_starved = atomic_load(&d->is_starved); /* the writer, in a write */
     if (is_starved && free_bytes(d) < d->segment_bytes)
-        (void)disk_reserve_give(d);
+        (void)disk_reserve_release(d);
     /* What room there is belongs to the log first. */
-    bool is_whole = !is_starved && !is_log_waiting && refill(d);
-    uint64_t least = d->segment_bytes * (atomic_load(&d->is_full) ? 2 : 1);
+    bool is_complete = !is_starved && !is_log_waiting && refill(d);
+    uint64_t min = d->segment_bytes * (atomic_load(&d->is_full) ? 2 : 1);
     uint64_t room = free_bytes(d);
     atomic_store(&d->free_bytes, room);
-    atomic_store(&d->is_full, !is_whole || room < least);
+    atomic_store(&d->is_full, !is_complete || room < min);
 }

@@ -55,7 +55,7 @@ corrupt(struct disk *d,
     char name[DISK_NAME_MAX];
     disk_segment_name(segment, name);
     disk_error_set(e, "%s/log/%s: at %" PRIu64 ": %s", d->dir, name, offset, what);
-    disk_error_place(e, "log", name, offset);
+    disk_error_set_location(e, "log", name, offset);
     return ST_CORRUPT;
 }
 
@@ -137,7 +137,7 @@ disk_load_segment(struct disk *d,
             close(fd);
         return ST_IO;
     }
-    if (stat.st_size < SEGMENT_HEAD_BYTES || stat.st_size > SEGMENT_BYTES_MAX) {
+    if (stat.st_size < SEGMENT_HEADER_BYTES || stat.st_size > SEGMENT_BYTES_MAX) {
         close(fd);
         return corrupt(d, e, segment->number, 0, "not the size of a segment");
     }
@@ -170,31 +170,31 @@ disk_check_segment(struct disk *d,
                    const uint8_t *bytes,
                    struct disk_error *e)
 {
-    struct segment_head head;
-    enum status st = segment_head_get(bytes, &head);
+    struct segment_header header;
+    enum status st = segment_header_get(bytes, &header);
     if (st == ST_VERSION) {
         corrupt(d, e, segment->number, 0, "written by a newer version");
         return st;
     }
-    if (st != ST_OK || head.number != segment->number)
+    if (st != ST_OK || header.number != segment->number)
         return corrupt(d, e, segment->number, 0, "damaged segment head");
-    if (head.cluster != d->cluster || head.node_id != d->node_id) {
+    if (header.cluster != d->cluster || header.node_id != d->node_id) {
         corrupt(d, e, segment->number, 0, "belongs to another node or cluster");
         return ST_DENIED;
     }
-    segment->salt = head.salt;
+    segment->salt = header.salt;
     return ST_OK;
 }
 
 static bool
-get_head(const struct disk_segment *segment,
-         const uint8_t *bytes,
-         uint64_t offset,
-         struct record_head *h)
+get_header(const struct disk_segment *segment,
+           const uint8_t *bytes,
+           uint64_t offset,
+           struct record_header *h)
 {
-    return offset + RECORD_HEAD_BYTES <= segment->bytes &&
-           record_head_get(bytes + offset, segment->salt, h) &&
-           offset + RECORD_HEAD_BYTES + h->size <= segment->bytes;
+    return offset + DISK_RECORD_HEADER_BYTES <= segment->bytes &&
+           record_header_get(bytes + offset, segment->salt, h) &&
+           offset + DISK_RECORD_HEADER_BYTES + h->size <= segment->bytes;
 }
 
 bool
@@ -202,11 +202,11 @@ disk_get_record(const struct disk *d,
                 const struct disk_segment *segment,
                 const uint8_t *bytes,
                 uint64_t offset,
-                struct record_head *h)
+                struct record_header *h)
 {
-    if (!get_head(segment, bytes, offset, h))
+    if (!get_header(segment, bytes, offset, h))
         return false;
-    return crc32c(0, bytes + offset + RECORD_HEAD_BYTES, h->size) == h->crc ||
+    return crc32c(0, bytes + offset + DISK_RECORD_HEADER_BYTES, h->size) == h->crc ||
            disk_is_salvaged(d, segment->number, offset);
 }
 
@@ -221,7 +221,7 @@ disk_is_salvaged(const struct disk *d, uint64_t segment, uint64_t offset)
 
 static void
 add_entry(struct disk_scan *s,
-          const struct record_head *h,
+          const struct record_header *h,
           const struct disk_segment *segment,
           uint64_t offset)
 {
@@ -230,9 +230,9 @@ add_entry(struct disk_scan *s,
         s->entries = mem_realloc(s->entries, s->capacity * sizeof *s->entries);
     }
     s->entries[s->count++] = (struct disk_scan_entry){
-        .place = {.segment = segment->number,
-                  .offset = (uint32_t)offset,
-                  .size = h->size},
+        .location = {.segment = segment->number,
+                     .offset = (uint32_t)offset,
+                     .size = h->size},
         .term = h->term,
         .type = h->type,
         .is_sync = h->is_sync,
@@ -251,7 +251,7 @@ note_members(struct disk_scan *s, const uint8_t *payload, uint32_t size)
 /* A whole record of the stream: its entry. NULL, or what is wrong with it. */
 static const char *
 take_record(struct disk_scan *s,
-            const struct record_head *h,
+            const struct record_header *h,
             const struct disk_segment *segment,
             uint64_t offset,
             const uint8_t *payload)
@@ -285,21 +285,21 @@ has_witness(struct disk *d,
             uint64_t offset)
 {
     uint64_t next = s->number + 1;
-    struct record_head h;
+    struct record_header h;
     if (s->marked >= next)
         return true;
     /* Written to its end, and that by a process that did not lose anything. */
-    if (!d->boot.is_crashed && get_head(segment, bytes, offset, &h) && h.size > 0 &&
-        h.type != RECORD_MARK && h.number == next &&
-        bytes[offset + RECORD_HEAD_BYTES + h.size - 1] != 0)
+    if (!d->boot.is_crashed && get_header(segment, bytes, offset, &h) && h.size > 0 &&
+        h.type != RECORD_SYNC_MARKER && h.number == next &&
+        bytes[offset + DISK_RECORD_HEADER_BYTES + h.size - 1] != 0)
         return true;
-    for (; offset + RECORD_HEAD_BYTES <= segment->bytes; offset += 8) {
+    for (; offset + DISK_RECORD_HEADER_BYTES <= segment->bytes; offset += 8) {
         if (bytes[offset + 12] == 0 ||
-            !record_head_get(bytes + offset, segment->salt, &h))
+            !record_header_get(bytes + offset, segment->salt, &h))
             continue;
-        if (h.synced >= next || (h.type == RECORD_MARK && h.number >= next))
+        if (h.synced >= next || (h.type == RECORD_SYNC_MARKER && h.number >= next))
             return true;
-        if (!d->boot.is_crashed && h.type != RECORD_MARK && h.number > next &&
+        if (!d->boot.is_crashed && h.type != RECORD_SYNC_MARKER && h.number > next &&
             disk_get_record(d, segment, bytes, offset, &h))
             return true;
     }
@@ -325,19 +325,19 @@ scan_records(struct disk *d,
              struct disk_error *e)
 {
     struct disk_segment *segment = &s->segments[i];
-    struct record_head h;
-    uint64_t offset = SEGMENT_HEAD_BYTES;
+    struct record_header h;
+    uint64_t offset = SEGMENT_HEADER_BYTES;
     while (disk_get_record(d, segment, bytes, offset, &h)) {
         if (h.synced > s->marked)
             s->marked = h.synced;
-        if (h.type == RECORD_MARK)
+        if (h.type == RECORD_SYNC_MARKER)
             break; /* always at the end; the next record would be over it */
         if (s->is_torn && h.number != s->number + 1)
             return bad_record(d, s, e, s->segments[s->tail].number, s->tail_offset,
                               "damaged record; there are later ones");
         s->is_torn = false;
-        const char *wrong =
-            take_record(s, &h, segment, offset, bytes + offset + RECORD_HEAD_BYTES);
+        const char *wrong = take_record(s, &h, segment, offset,
+                                        bytes + offset + DISK_RECORD_HEADER_BYTES);
         if (wrong != NULL)
             return corrupt(d, e, segment->number, offset, wrong);
         offset += record_bytes(h.size);
@@ -352,7 +352,7 @@ static enum status
 scan_segment(struct disk *d, struct disk_scan *s, size_t i, struct disk_error *e)
 {
     struct disk_segment *segment = &s->segments[i];
-    struct record_head h;
+    struct record_header h;
     uint8_t *bytes = NULL;
     uint64_t end = 0;
     enum status st = disk_load_segment(d, segment, &bytes, e);
@@ -360,7 +360,7 @@ scan_segment(struct disk *d, struct disk_scan *s, size_t i, struct disk_error *e
         return st;
     st = disk_check_segment(d, segment, bytes, e);
     if (st == ST_CORRUPT && i + 1 == s->segment_count &&
-        is_zero(bytes + SEGMENT_HEAD_BYTES, segment->bytes - SEGMENT_HEAD_BYTES)) {
+        is_zero(bytes + SEGMENT_HEADER_BYTES, segment->bytes - SEGMENT_HEADER_BYTES)) {
         mem_free(bytes);
         return ST_OK; /* made ahead, and not yet used */
     }
@@ -424,22 +424,22 @@ salvage(struct disk *d, const struct disk_scan *s)
 {
     struct disk_error e;
     struct disk_segment segment = {.number = s->bad_segment};
-    struct record_head h;
+    struct record_header h;
     uint8_t *bytes = NULL;
     if (d->salvage_cb == NULL || d->salvaged_count == DISK_SALVAGED_MAX ||
         known_members(d, s)->count != 1 ||
         disk_load_segment(d, &segment, &bytes, &e) != ST_OK)
         return false;
-    const uint8_t *payload = bytes + s->bad_offset + RECORD_HEAD_BYTES;
-    bool is_good = disk_check_segment(d, &segment, bytes, &e) == ST_OK &&
-                   get_head(&segment, bytes, s->bad_offset, &h) &&
-                   h.type == RLOG_COMMAND &&
-                   d->salvage_cb(slice_of(payload, h.size), h.crc);
-    if (is_good)
+    const uint8_t *payload = bytes + s->bad_offset + DISK_RECORD_HEADER_BYTES;
+    bool is_valid = disk_check_segment(d, &segment, bytes, &e) == ST_OK &&
+                    get_header(&segment, bytes, s->bad_offset, &h) &&
+                    h.type == RLOG_COMMAND &&
+                    d->salvage_cb(slice_of(payload, h.size), h.crc);
+    if (is_valid)
         d->salvaged[d->salvaged_count++] =
             (struct disk_salvaged){s->bad_segment, s->bad_offset, h.index};
     mem_free(bytes);
-    return is_good;
+    return is_valid;
 }
 
 enum status

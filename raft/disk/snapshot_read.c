@@ -10,13 +10,13 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-struct disk_picture {
+struct disk_snapshot_reader {
     int fd;
     struct rlog_snapshot_meta meta;
     uint64_t chunk; /* number of the next */
     uint64_t left;
     uint32_t crc;
-    uint8_t *buffer; /* IMAGE_CHUNK_HEAD + IMAGE_CHUNK_BYTES */
+    uint8_t *buffer; /* SNAPSHOT_CHUNK_HEADER + SNAPSHOT_CHUNK_BYTES */
 };
 
 /* The file of that index in an open folder; -1 with errno. */
@@ -36,7 +36,7 @@ open_index(int snap_fd, uint64_t index)
     }
     errno = ENOENT;
     while (fd < 0 && (entry = readdir(listing)) != NULL)
-        if (disk_image_parse(entry->d_name, &found, &term) && found == index)
+        if (disk_snapshot_parse(entry->d_name, &found, &term) && found == index)
             fd = openat(snap_fd, entry->d_name, O_RDONLY | O_CLOEXEC);
     int error = fd < 0 && errno == 0 ? ENOENT : errno;
     closedir(listing);
@@ -61,31 +61,33 @@ open_file(const char *dir, uint64_t index)
 }
 
 enum status
-disk_picture_open(const char *dir, uint64_t index, struct disk_picture **ret_picture)
+disk_snapshot_reader_open(const char *dir,
+                          uint64_t index,
+                          struct disk_snapshot_reader **ret_snapshot_reader)
 {
-    uint8_t head[IMAGE_HEAD_BYTES];
+    uint8_t header[SNAPSHOT_FILE_HEADER_BYTES];
     uint64_t cluster;
     int fd = open_file(dir, index);
     if (fd < 0)
         return errno == ENOENT ? ST_NOTFOUND : ST_IO;
-    struct disk_picture *p = mem_calloc(1, sizeof *p);
+    struct disk_snapshot_reader *p = mem_calloc(1, sizeof *p);
     p->fd = fd;
-    int rv = disk_read_at(fd, head, sizeof head, 0);
+    int rv = disk_read_at(fd, header, sizeof header, 0);
     enum status st = rv < 0 ? ST_IO : ST_CORRUPT;
     if (rv == 0)
-        st = image_head_get(head, &p->meta, &cluster);
+        st = snapshot_header_get(header, &p->meta, &cluster);
     if (st != ST_OK) {
-        disk_picture_close(p);
+        disk_snapshot_reader_close(p);
         return st;
     }
     p->left = p->meta.size_bytes;
-    p->buffer = mem_alloc(IMAGE_CHUNK_HEAD + IMAGE_CHUNK_BYTES);
-    *ret_picture = p;
+    p->buffer = mem_alloc(SNAPSHOT_CHUNK_HEADER + SNAPSHOT_CHUNK_BYTES);
+    *ret_snapshot_reader = p;
     return ST_OK;
 }
 
 void
-disk_picture_close(struct disk_picture *p)
+disk_snapshot_reader_close(struct disk_snapshot_reader *p)
 {
     if (p == NULL)
         return;
@@ -95,28 +97,29 @@ disk_picture_close(struct disk_picture *p)
 }
 
 const struct rlog_snapshot_meta *
-disk_picture_meta(const struct disk_picture *p)
+disk_snapshot_reader_meta(const struct disk_snapshot_reader *p)
 {
     return &p->meta;
 }
 
 enum status
-disk_picture_next(struct disk_picture *p, struct slice *ret_piece)
+disk_snapshot_reader_next(struct disk_snapshot_reader *p, struct slice *ret_chunk)
 {
-    uint32_t size = p->left < IMAGE_CHUNK_BYTES ? (uint32_t)p->left : IMAGE_CHUNK_BYTES;
-    *ret_piece = slice_of(NULL, 0);
+    uint32_t size =
+        p->left < SNAPSHOT_CHUNK_BYTES ? (uint32_t)p->left : SNAPSHOT_CHUNK_BYTES;
+    *ret_chunk = slice_of(NULL, 0);
     if (size == 0)
         return p->crc == p->meta.crc ? ST_OK : ST_CORRUPT;
-    int rv = disk_read_at(p->fd, p->buffer, IMAGE_CHUNK_HEAD + size,
-                          image_chunk_offset(p->chunk));
+    int rv = disk_read_at(p->fd, p->buffer, SNAPSHOT_CHUNK_HEADER + size,
+                          snapshot_chunk_offset(p->chunk));
     if (rv != 0)
         return rv < 0 ? ST_IO : ST_CORRUPT;
-    const uint8_t *data = p->buffer + IMAGE_CHUNK_HEAD;
-    if (!image_chunk_check(p->buffer, p->chunk, data, size))
+    const uint8_t *data = p->buffer + SNAPSHOT_CHUNK_HEADER;
+    if (!snapshot_chunk_check(p->buffer, p->chunk, data, size))
         return ST_CORRUPT;
     p->crc = crc32c(p->crc, data, size);
     p->left -= size;
     p->chunk++;
-    *ret_piece = slice_of(data, size);
+    *ret_chunk = slice_of(data, size);
     return ST_OK;
 }

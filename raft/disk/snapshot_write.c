@@ -14,13 +14,13 @@
 
 #define SYNC_EVERY_BYTES (8u << 20)
 
-struct image_writer {
+struct disk_snapshot_writer {
     struct disk *d;
     bool is_incoming;
     int fd; /* -1: none under way */
     uint64_t generation;
     struct rlog_snapshot_meta meta;
-    uint8_t *chunk; /* IMAGE_CHUNK_HEAD + IMAGE_CHUNK_BYTES */
+    uint8_t *chunk; /* SNAPSHOT_CHUNK_HEADER + SNAPSHOT_CHUNK_BYTES */
     uint32_t chunk_size;
     uint64_t chunk_number;
     uint64_t size;
@@ -28,19 +28,19 @@ struct image_writer {
     uint64_t unsynced;
 };
 
-struct image_writer *
-image_writer_new(struct disk *d, bool is_incoming)
+struct disk_snapshot_writer *
+disk_snapshot_writer_new(struct disk *d, bool is_incoming)
 {
-    struct image_writer *w = mem_calloc(1, sizeof *w);
+    struct disk_snapshot_writer *w = mem_calloc(1, sizeof *w);
     w->d = d;
     w->is_incoming = is_incoming;
     w->fd = -1;
-    w->chunk = mem_alloc(IMAGE_CHUNK_HEAD + IMAGE_CHUNK_BYTES);
+    w->chunk = mem_alloc(SNAPSHOT_CHUNK_HEADER + SNAPSHOT_CHUNK_BYTES);
     return w;
 }
 
 static void
-discard(struct image_writer *w)
+discard(struct disk_snapshot_writer *w)
 {
     if (w->fd < 0)
         return;
@@ -50,7 +50,7 @@ discard(struct image_writer *w)
 }
 
 void
-image_writer_free(struct image_writer *w)
+disk_snapshot_writer_free(struct disk_snapshot_writer *w)
 {
     discard(w);
     mem_free(w->chunk);
@@ -58,9 +58,9 @@ image_writer_free(struct image_writer *w)
 }
 
 static void
-report(struct image_writer *w, enum rlog_snapshot_event event, uint64_t bytes)
+report(struct disk_snapshot_writer *w, enum rlog_snapshot_event event, uint64_t bytes)
 {
-    struct disk_done *done = disk_done_new(DONE_IMAGE);
+    struct disk_done *done = disk_done_new(DONE_SNAPSHOT);
     done->event = event;
     done->is_incoming = w->is_incoming;
     done->generation = w->generation;
@@ -72,7 +72,7 @@ report(struct image_writer *w, enum rlog_snapshot_event event, uint64_t bytes)
 
 /* No room is no disaster for a snapshot; anything else is. */
 static void
-fail(struct image_writer *w)
+fail(struct disk_snapshot_writer *w)
 {
     int error = errno;
     discard(w);
@@ -83,7 +83,7 @@ fail(struct image_writer *w)
 }
 
 void
-image_writer_begin(struct image_writer *w, struct disk_job *job)
+disk_snapshot_writer_begin(struct disk_snapshot_writer *w, struct disk_job *job)
 {
     discard(w);
     w->generation = job->generation;
@@ -102,11 +102,11 @@ image_writer_begin(struct image_writer *w, struct disk_job *job)
 /* When there is no room the reserve makes some: a snapshot is what lets go of the log.
  */
 static bool
-write_at(struct image_writer *w, const void *data, size_t size, uint64_t offset)
+write_at(struct disk_snapshot_writer *w, const void *data, size_t size, uint64_t offset)
 {
     int rv = disk_write_at(&w->d->sys, w->fd, data, size, offset);
     while (rv != 0 && disk_errno_status(errno) == ST_FULL) { /* bound: its files */
-        if (!disk_reserve_give(w->d)) {
+        if (!disk_reserve_release(w->d)) {
             errno = ENOSPC;
             return false;
         }
@@ -116,15 +116,15 @@ write_at(struct image_writer *w, const void *data, size_t size, uint64_t offset)
 }
 
 static bool
-flush_chunk(struct image_writer *w)
+flush_chunk(struct disk_snapshot_writer *w)
 {
     const struct disk_sys *sys = &w->d->sys;
     if (w->chunk_size == 0)
         return true;
-    image_chunk_put(w->chunk, w->chunk_number, w->chunk + IMAGE_CHUNK_HEAD,
-                    w->chunk_size);
-    if (!write_at(w, w->chunk, IMAGE_CHUNK_HEAD + w->chunk_size,
-                  image_chunk_offset(w->chunk_number)))
+    snapshot_chunk_put(w->chunk, w->chunk_number, w->chunk + SNAPSHOT_CHUNK_HEADER,
+                       w->chunk_size);
+    if (!write_at(w, w->chunk, SNAPSHOT_CHUNK_HEADER + w->chunk_size,
+                  snapshot_chunk_offset(w->chunk_number)))
         return false;
     w->chunk_number++;
     w->unsynced += w->chunk_size;
@@ -136,7 +136,7 @@ flush_chunk(struct image_writer *w)
 }
 
 void
-image_writer_write(struct image_writer *w, struct disk_job *job)
+disk_snapshot_writer_write(struct disk_snapshot_writer *w, struct disk_job *job)
 {
     if (w->fd < 0 || job->generation != w->generation)
         return;
@@ -145,31 +145,33 @@ image_writer_write(struct image_writer *w, struct disk_job *job)
     w->crc = crc32c(w->crc, data, left);
     w->size += left;
     while (left > 0) {
-        uint32_t room = IMAGE_CHUNK_BYTES - w->chunk_size;
+        uint32_t room = SNAPSHOT_CHUNK_BYTES - w->chunk_size;
         uint32_t take = left < room ? left : room;
-        memcpy(w->chunk + IMAGE_CHUNK_HEAD + w->chunk_size, data, take);
+        memcpy(w->chunk + SNAPSHOT_CHUNK_HEADER + w->chunk_size, data, take);
         w->chunk_size += take;
         data += take;
         left -= take;
-        if (w->chunk_size == IMAGE_CHUNK_BYTES && !flush_chunk(w)) {
+        if (w->chunk_size == SNAPSHOT_CHUNK_BYTES && !flush_chunk(w)) {
             fail(w);
             return;
         }
     }
     if (w->is_incoming)
-        report(w, RLOG_SNAPSHOT_PIECE, w->size);
+        report(w, RLOG_SNAPSHOT_CHUNK, w->size);
 }
 
 /* Reads all of it again: what the old snapshot is given up for must be good. */
 static bool
-is_readable(struct image_writer *w)
+is_readable(struct disk_snapshot_writer *w)
 {
     uint64_t left = w->meta.size_bytes;
     for (uint64_t chunk = 0; left > 0; chunk++) {
-        uint32_t size = left < IMAGE_CHUNK_BYTES ? (uint32_t)left : IMAGE_CHUNK_BYTES;
-        if (disk_read_at(w->fd, w->chunk, IMAGE_CHUNK_HEAD + size,
-                         image_chunk_offset(chunk)) != 0 ||
-            !image_chunk_check(w->chunk, chunk, w->chunk + IMAGE_CHUNK_HEAD, size))
+        uint32_t size =
+            left < SNAPSHOT_CHUNK_BYTES ? (uint32_t)left : SNAPSHOT_CHUNK_BYTES;
+        if (disk_read_at(w->fd, w->chunk, SNAPSHOT_CHUNK_HEADER + size,
+                         snapshot_chunk_offset(chunk)) != 0 ||
+            !snapshot_chunk_check(w->chunk, chunk, w->chunk + SNAPSHOT_CHUNK_HEADER,
+                                  size))
             return false;
         left -= size;
     }
@@ -177,21 +179,21 @@ is_readable(struct image_writer *w)
 }
 
 static bool
-write_head(struct image_writer *w)
+write_header(struct disk_snapshot_writer *w)
 {
-    uint8_t head[IMAGE_HEAD_BYTES];
-    image_head_put(head, &w->meta, w->d->cluster);
-    return write_at(w, head, sizeof head, 0) && w->d->sys.fdatasync(w->fd) == 0;
+    uint8_t header[SNAPSHOT_FILE_HEADER_BYTES];
+    snapshot_header_put(header, &w->meta, w->d->cluster);
+    return write_at(w, header, sizeof header, 0) && w->d->sys.fdatasync(w->fd) == 0;
 }
 
 static void
-finish_local(struct image_writer *w)
+finish_local(struct disk_snapshot_writer *w)
 {
     char name[DISK_NAME_MAX];
     w->meta.size_bytes = w->size;
     w->meta.crc = w->crc;
-    disk_image_name(&w->meta, name);
-    if (!write_head(w)) {
+    disk_snapshot_name(&w->meta, name);
+    if (!write_header(w)) {
         fail(w);
         return;
     }
@@ -211,7 +213,7 @@ finish_local(struct image_writer *w)
 }
 
 void
-image_writer_finish(struct image_writer *w, struct disk_job *job)
+disk_snapshot_writer_finish(struct disk_snapshot_writer *w, struct disk_job *job)
 {
     if (w->fd < 0 || job->generation != w->generation)
         return;
@@ -228,7 +230,7 @@ image_writer_finish(struct image_writer *w, struct disk_job *job)
         report(w, RLOG_SNAPSHOT_REFUSED, 0);
         return;
     }
-    if (!write_head(w)) {
+    if (!write_header(w)) {
         fail(w);
         return;
     }
@@ -238,7 +240,7 @@ image_writer_finish(struct image_writer *w, struct disk_job *job)
 }
 
 void
-image_writer_cancel(struct image_writer *w, uint64_t generation)
+disk_snapshot_writer_cancel(struct disk_snapshot_writer *w, uint64_t generation)
 {
     if (w->fd >= 0 && generation == w->generation)
         discard(w);

@@ -24,26 +24,26 @@ uint64_t
 disk_end_busy(struct disk *d, enum disk_busy who)
 {
     uint64_t took = disk_micros_now() - atomic_load(&d->busy_since_us[who]);
-    uint64_t most = atomic_load(&d->busy_most_us);
-    while (took > most && !atomic_compare_exchange_weak(&d->busy_most_us, &most, took))
+    uint64_t max = atomic_load(&d->busy_max_us);
+    while (took > max && !atomic_compare_exchange_weak(&d->busy_max_us, &max, took))
         ; /* bound: two threads and the looks of the core */
     atomic_store(&d->busy_since_us[who], 0);
     return took;
 }
 
 void
-disk_look_at_health(void *ctx, struct rlog_disk_health *ret_health)
+disk_get_health(void *ctx, struct rlog_disk_health *ret_health)
 {
     struct disk *d = ctx;
-    uint64_t most = atomic_exchange(&d->busy_most_us, 0);
+    uint64_t max = atomic_exchange(&d->busy_max_us, 0);
     for (int i = 0; i < DISK_BUSY_COUNT; i++) {
         uint64_t since = atomic_load(&d->busy_since_us[i]);
         uint64_t now = since == 0 ? 0 : disk_micros_now();
-        if (now > since && now - since > most)
-            most = now - since;
+        if (now > since && now - since > max)
+            max = now - since;
     }
     ret_health->is_full = atomic_load(&d->is_full);
-    ret_health->busy_ms = most / 1000;
+    ret_health->busy_ms = max / 1000;
 }
 
 int
@@ -83,7 +83,7 @@ disk_syncer_run(void *ctx)
     struct disk *d = ctx;
     bool is_quitting = false;
     while (!is_quitting) {
-        while (sem_wait(&d->syncer.bell) != 0)
+        while (sem_wait(&d->syncer.wakeup) != 0)
             assert(errno == EINTR);
         struct mail *next;
         for (struct mail *m = mailbox_take(&d->syncer.box); m != NULL; m = next) {

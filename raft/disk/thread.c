@@ -38,18 +38,18 @@ disk_job_free(struct disk_job *job)
 void
 disk_post(struct disk_thread *t, struct disk_job *job)
 {
-    struct mail_chain chain = {0};
-    mail_chain_add(&chain, &job->mail);
-    if (mailbox_put(&t->box, &chain))
-        sem_post(&t->bell);
+    struct mail_list applied_hash = {0};
+    mail_list_add(&applied_hash, &job->mail);
+    if (mailbox_put(&t->box, &applied_hash))
+        sem_post(&t->wakeup);
 }
 
 bool
-disk_wait_bell(struct disk_thread *t, uint64_t wait_ms)
+disk_wait_wakeup(struct disk_thread *t, uint64_t wait_ms)
 {
     struct timespec until;
     if (wait_ms == 0) {
-        while (sem_wait(&t->bell) != 0)
+        while (sem_wait(&t->wakeup) != 0)
             assert(errno == EINTR);
         return true;
     }
@@ -60,7 +60,7 @@ disk_wait_bell(struct disk_thread *t, uint64_t wait_ms)
         until.tv_nsec -= 1000000000;
         until.tv_sec++;
     }
-    if (sem_clockwait(&t->bell, CLOCK_MONOTONIC, &until) == 0)
+    if (sem_clockwait(&t->wakeup, CLOCK_MONOTONIC, &until) == 0)
         return true;
     assert(errno == EINTR || errno == ETIMEDOUT);
     return false;
@@ -77,10 +77,10 @@ disk_done_new(enum disk_done_kind kind)
 void
 disk_report(struct disk *d, struct disk_done *done)
 {
-    struct mail_chain chain = {0};
-    mail_chain_add(&chain, &done->mail);
-    if (mailbox_put(&d->done, &chain) && d->bell != NULL)
-        d->bell(d->bell_ctx);
+    struct mail_list applied_hash = {0};
+    mail_list_add(&applied_hash, &done->mail);
+    if (mailbox_put(&d->done, &applied_hash) && d->wakeup != NULL)
+        d->wakeup(d->wakeup_ctx);
 }
 
 void
@@ -89,7 +89,7 @@ disk_report_failure(struct disk *d, const char *what, int error)
     if (atomic_exchange(&d->is_broken, true))
         return; /* the first one is told */
     struct disk_done *done = disk_done_new(DONE_FAILED);
-    done->why = disk_errno_status(error);
+    done->status = disk_errno_status(error);
     snprintf(done->text, sizeof done->text, "%s: %s", what, strerror(error));
     disk_report(d, done);
 }
@@ -100,7 +100,7 @@ start_thread(struct disk *d, struct disk_thread *t, void *(*run)(void *))
     sigset_t all;
     sigset_t old;
     mailbox_init(&t->box);
-    if (sem_init(&t->bell, 0, 0) != 0)
+    if (sem_init(&t->wakeup, 0, 0) != 0)
         return false;
     /* Signals are the main thread's. */
     sigfillset(&all);
@@ -108,7 +108,7 @@ start_thread(struct disk *d, struct disk_thread *t, void *(*run)(void *))
     t->is_running = pthread_create(&t->thread, NULL, run, d) == 0;
     pthread_sigmask(SIG_SETMASK, &old, NULL);
     if (!t->is_running)
-        sem_destroy(&t->bell);
+        sem_destroy(&t->wakeup);
     return t->is_running;
 }
 
@@ -116,7 +116,7 @@ bool
 disk_start_threads(struct disk *d)
 {
     return start_thread(d, &d->writer, disk_writer_run) &&
-           start_thread(d, &d->helper, disk_helper_run) &&
+           start_thread(d, &d->background, disk_background_run) &&
            start_thread(d, &d->syncer, disk_syncer_run);
 }
 
@@ -128,13 +128,13 @@ free_mail(struct disk_thread *t)
         next = m->next;
         disk_job_free((struct disk_job *)m);
     }
-    sem_destroy(&t->bell);
+    sem_destroy(&t->wakeup);
 }
 
 void
 disk_stop_threads(struct disk *d)
 {
-    struct disk_thread *threads[3] = {&d->writer, &d->helper, &d->syncer};
+    struct disk_thread *threads[3] = {&d->writer, &d->background, &d->syncer};
     for (int i = 0; i < 3; i++)
         if (threads[i]->is_running)
             disk_post(threads[i], disk_job_new(JOB_QUIT, 0));

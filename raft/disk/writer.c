@@ -42,7 +42,7 @@ struct writer {
     int iov_count;
     uint64_t gather_offset;
     uint64_t gather_bytes;
-    struct disk_left left; /* stuck: what is still to be written of it */
+    struct disk_pending_write left; /* stuck: what is still to be written of it */
     bool is_stuck;
     struct disk_job *gathered; /* whose blobs the iov points into */
     uint64_t offset;           /* end of what is planned in the segment */
@@ -88,16 +88,16 @@ static bool
 write_gathered(struct writer *w)
 {
     if (!w->is_stuck)
-        w->left = (struct disk_left){w->iov, w->iov_count, w->gather_offset};
+        w->left = (struct disk_pending_write){w->iov, w->iov_count, w->gather_offset};
     disk_begin_busy(w->d, DISK_BUSY_WRITER);
-    int rv = disk_write_on(&w->d->sys, w->fd, &w->left);
+    int rv = disk_write_resume(&w->d->sys, w->fd, &w->left);
     int error = errno;
     (void)disk_end_busy(w->d, DISK_BUSY_WRITER);
     w->is_stuck = rv != 0 && disk_errno_status(error) == ST_FULL;
     atomic_store(&w->d->is_starved, w->is_stuck);
     if (w->is_stuck) {
         atomic_store(&w->d->is_full, true);
-        sem_post(&w->d->helper.bell);
+        sem_post(&w->d->background.wakeup);
         return false;
     }
     errno = error;
@@ -158,7 +158,7 @@ append(struct writer *w, struct disk_job *job)
     assert(w->gather_offset + w->gather_bytes == job->offset);
     for (uint32_t i = 0; i < job->count; i++) {
         const struct disk_record *r = &job->records[i];
-        add(w, r->head, sizeof r->head);
+        add(w, r->header, sizeof r->header);
         if (r->size > 0)
             add(w, r->blob->data + r->offset, r->size);
         if (r->size % 8 != 0)
@@ -230,14 +230,14 @@ ask_syncer(struct writer *w)
 static void
 write_mark(struct writer *w)
 {
-    uint8_t head[RECORD_HEAD_BYTES];
+    uint8_t header[DISK_RECORD_HEADER_BYTES];
     if (is_failed(w) || w->fd < 0 || w->synced != w->position || w->number == 0 ||
-        w->offset + RECORD_HEAD_BYTES > w->d->segment_bytes)
+        w->offset + DISK_RECORD_HEADER_BYTES > w->d->segment_bytes)
         return;
-    struct record_head mark = {
-        .type = RECORD_MARK, .number = w->number, .synced = w->number};
-    record_head_put(head, &mark, w->salt);
-    if (disk_write_at(&w->d->sys, w->fd, head, sizeof head, w->offset) != 0 &&
+    struct record_header mark = {
+        .type = RECORD_SYNC_MARKER, .number = w->number, .synced = w->number};
+    record_header_put(header, &mark, w->salt);
+    if (disk_write_at(&w->d->sys, w->fd, header, sizeof header, w->offset) != 0 &&
         disk_errno_status(errno) != ST_FULL)
         fail(w, "writing the log");
 }
@@ -286,7 +286,7 @@ rotate(struct writer *w, struct disk_job *job)
     ready->fd = -1;
     w->segment = ready->segment;
     w->salt = ready->salt;
-    w->offset = SEGMENT_HEAD_BYTES;
+    w->offset = SEGMENT_HEADER_BYTES;
     drop_ready(w, w->segment);
     disk_job_free(ready);
     return true;
@@ -318,14 +318,14 @@ install(struct writer *w, struct disk_job *job)
     w->synced = w->written;
     if (is_failed(w))
         return;
-    disk_image_name(job->meta, name);
+    disk_snapshot_name(job->meta, name);
     if (renameat(d->snap_fd, disk_temporary_name(true), d->snap_fd, name) != 0 ||
         fsync(d->snap_fd) != 0) {
         fail(w, "installing a snapshot");
         return;
     }
     for (uint32_t i = job->count; i-- > 0;) {
-        disk_segment_name(get_u64(job->records[i].head), name);
+        disk_segment_name(get_u64(job->records[i].header), name);
         if ((unlinkat(d->log_fd, name, 0) != 0 && errno != ENOENT) ||
             fsync(d->log_fd) != 0) {
             fail(w, "removing the log before a snapshot");
@@ -352,7 +352,7 @@ run_job(struct writer *w, struct disk_job *job)
     case JOB_INSTALL:
         install(w, job);
         break;
-    case JOB_NOTE:
+    case JOB_BARRIER:
         done = disk_done_new(DONE_INSTALLED);
         done->meta = job->meta;
         job->meta = NULL;
@@ -371,11 +371,11 @@ run_job(struct writer *w, struct disk_job *job)
     case JOB_PREPARE:
     case JOB_FORGET:
     case JOB_REMOVE_SEGMENT:
-    case JOB_IMAGE_BEGIN:
-    case JOB_IMAGE_WRITE:
-    case JOB_IMAGE_FINISH:
-    case JOB_IMAGE_CANCEL:
-    case JOB_IMAGE_REMOVE:
+    case JOB_SNAPSHOT_BEGIN:
+    case JOB_SNAPSHOT_WRITE:
+    case JOB_SNAPSHOT_FINISH:
+    case JOB_SNAPSHOT_CANCEL:
+    case JOB_SNAPSHOT_REMOVE:
         abort(); /* jobs of the helper */
         break;
     }
@@ -470,7 +470,7 @@ disk_writer_run(void *ctx)
         uint64_t wait_ms = w->is_stuck ? STUCK_RETRY_MS : 0;
         if (w->is_mark_due && !w->is_stuck)
             wait_ms = MARK_AFTER_MS;
-        bool is_rung = disk_wait_bell(&w->d->writer, wait_ms);
+        bool is_rung = disk_wait_wakeup(&w->d->writer, wait_ms);
         take_mail(w);
         run_waiting(w, !is_rung);
         assert(w->synced <= w->written && w->written <= w->position);

@@ -24,10 +24,10 @@ struct check {
 };
 
 static struct disk_finding
-finding_of(enum disk_file_kind kind, const char *folder, const char *name)
+finding_of(enum disk_file_kind kind, const char *dir, const char *name)
 {
     struct disk_finding f = {.kind = kind};
-    snprintf(f.file, sizeof f.file, "%s%s%s", folder, folder[0] != 0 ? "/" : "", name);
+    snprintf(f.file, sizeof f.file, "%s%s%s", dir, dir[0] != 0 ? "/" : "", name);
     return f;
 }
 
@@ -67,7 +67,7 @@ static void
 say_bad(struct disk_finding *f, enum status st)
 {
     f->is_damaged = true;
-    snprintf(f->what, sizeof f->what, "%s",
+    snprintf(f->detail, sizeof f->detail, "%s",
              st == ST_NOTFOUND  ? "missing"
              : st == ST_VERSION ? "written by a newer version"
              : st == ST_IO      ? strerror(errno)
@@ -88,7 +88,7 @@ check_meta(struct check *c)
         if (st == ST_OK) {
             f.term = m.term;
             f.size_bytes = sizeof bytes;
-            snprintf(f.what, sizeof f.what,
+            snprintf(f.detail, sizeof f.detail,
                      "node %" PRIu64 ", term %" PRIu64 ", vote %" PRIu64
                      ", sequence %" PRIu64 "%s",
                      m.node_id, m.term, m.vote, m.sequence,
@@ -112,7 +112,7 @@ check_boot(struct check *c)
     if (st == ST_OK)
         st = disk_boot_get(bytes, &b);
     if (st == ST_OK)
-        snprintf(f.what, sizeof f.what, "%s%s",
+        snprintf(f.detail, sizeof f.detail, "%s%s",
                  b.is_clean ? "clean stop" : "running, or killed",
                  b.is_crashed ? ", restart gate not opened since" : "");
     else
@@ -131,10 +131,11 @@ count_later(const struct disk *d,
             uint64_t *ret_last_index)
 {
     uint64_t count = 0;
-    struct record_head h;
-    for (; offset + RECORD_HEAD_BYTES <= segment->bytes; offset += 8) {
+    struct record_header h;
+    for (; offset + DISK_RECORD_HEADER_BYTES <= segment->bytes; offset += 8) {
         if (bytes[offset + 12] == 0 ||
-            !disk_get_record(d, segment, bytes, offset, &h) || h.type == RECORD_MARK)
+            !disk_get_record(d, segment, bytes, offset, &h) ||
+            h.type == RECORD_SYNC_MARKER)
             continue;
         count++;
         if (h.index > *ret_last_index)
@@ -159,10 +160,11 @@ disk_walk_segment(const struct disk *d,
                   const uint8_t *bytes,
                   struct disk_finding *f)
 {
-    uint64_t offset = SEGMENT_HEAD_BYTES;
+    uint64_t offset = SEGMENT_HEADER_BYTES;
     uint64_t last = 0;
-    struct record_head h = {0};
-    while (disk_get_record(d, segment, bytes, offset, &h) && h.type != RECORD_MARK) {
+    struct record_header h = {0};
+    while (disk_get_record(d, segment, bytes, offset, &h) &&
+           h.type != RECORD_SYNC_MARKER) {
         if (f->records++ == 0)
             f->first_index = h.index;
         f->last_index = h.index;
@@ -170,24 +172,24 @@ disk_walk_segment(const struct disk *d,
         offset += record_bytes(h.size);
     }
     bool is_marked = disk_get_record(d, segment, bytes, offset, &h);
-    uint64_t rest = offset + (is_marked ? RECORD_HEAD_BYTES : 0);
+    uint64_t rest = offset + (is_marked ? DISK_RECORD_HEADER_BYTES : 0);
     uint64_t later = count_later(d, segment, bytes, rest, &last);
     if (f->records > 0)
-        snprintf(f->what, sizeof f->what,
+        snprintf(f->detail, sizeof f->detail,
                  "%" PRIu64 " records, entries %" PRIu64 " to %" PRIu64, f->records,
                  f->first_index, f->last_index);
     else
-        snprintf(f->what, sizeof f->what, "no records");
+        snprintf(f->detail, sizeof f->detail, "no records");
     f->has_offset = later > 0 || !is_blank(bytes + rest, segment->bytes - rest);
     f->offset = offset;
-    size_t size = strlen(f->what);
+    size_t size = strlen(f->detail);
     if (later > 0) {
         f->is_damaged = true;
-        snprintf(f->what + size, sizeof f->what - size,
+        snprintf(f->detail + size, sizeof f->detail - size,
                  "; damage at %" PRIu64 ", %" PRIu64 " whole records after it", offset,
                  later);
     } else if (f->has_offset) {
-        snprintf(f->what + size, sizeof f->what - size,
+        snprintf(f->detail + size, sizeof f->detail - size,
                  "; from %" PRIu64 " on something that is no record", offset);
     }
     return last;
@@ -197,13 +199,13 @@ disk_walk_segment(const struct disk *d,
 static void
 apply_verdict(const struct check *c, struct disk_finding *f)
 {
-    if (c->v->why != ST_OK && strcmp(c->v->error.file, f->file) == 0) {
+    if (c->v->status != ST_OK && strcmp(c->v->error.file, f->file) == 0) {
         const char *what = strstr(c->v->error.text, ": at ");
         f->is_damaged = f->has_offset = true;
         f->offset = c->v->error.offset;
-        size_t size = strlen(f->what);
-        snprintf(f->what + size, sizeof f->what - size, "%s%.80s", size > 0 ? "; " : "",
-                 what != NULL ? what + 2 : c->v->error.text);
+        size_t size = strlen(f->detail);
+        snprintf(f->detail + size, sizeof f->detail - size, "%s%.80s",
+                 size > 0 ? "; " : "", what != NULL ? what + 2 : c->v->error.text);
     }
     for (uint32_t i = 0; i < c->d->salvaged_count; i++) {
         char name[DISK_NAME_MAX];
@@ -212,8 +214,8 @@ apply_verdict(const struct check *c, struct disk_finding *f)
             continue;
         f->is_damaged = f->has_offset = true;
         f->offset = c->d->salvaged[i].offset;
-        size_t size = strlen(f->what);
-        snprintf(f->what + size, sizeof f->what - size,
+        size_t size = strlen(f->detail);
+        snprintf(f->detail + size, sizeof f->detail - size,
                  "; at %" PRIu64 ": damaged body of a message", f->offset);
     }
 }
@@ -225,25 +227,25 @@ check_segments(struct check *c, struct disk_error *e)
     enum status st = disk_list_segments(c->d, &s, e);
     for (size_t i = 0; st == ST_OK && i < s.segment_count; i++) {
         char name[DISK_NAME_MAX];
-        struct disk_error why;
+        struct disk_error reason;
         uint8_t *bytes = NULL;
         disk_segment_name(s.segments[i].number, name);
         struct disk_finding f = finding_of(DISK_FILE_SEGMENT, "log", name);
-        st = disk_load_segment(c->d, &s.segments[i], &bytes, &why);
+        st = disk_load_segment(c->d, &s.segments[i], &bytes, &reason);
         if (st == ST_OK)
-            st = disk_check_segment(c->d, &s.segments[i], bytes, &why);
+            st = disk_check_segment(c->d, &s.segments[i], bytes, &reason);
         f.size_bytes = s.segments[i].bytes;
         if (st == ST_OK)
             (void)disk_walk_segment(c->d, &s.segments[i], bytes, &f);
-        if (c->v->why == ST_OK)
+        if (c->v->status == ST_OK)
             f.is_damaged = false; /* what a start cuts off was not acknowledged */
-        else if (bytes != NULL && is_blank(bytes + SEGMENT_HEAD_BYTES,
-                                           s.segments[i].bytes - SEGMENT_HEAD_BYTES))
-            snprintf(f.what, sizeof f.what, "no records; damaged head");
+        else if (bytes != NULL && is_blank(bytes + SEGMENT_HEADER_BYTES,
+                                           s.segments[i].bytes - SEGMENT_HEADER_BYTES))
+            snprintf(f.detail, sizeof f.detail, "no records; damaged head");
         if (st != ST_OK)
             f.is_damaged = true;
-        if (st != ST_OK && f.what[0] == 0)
-            snprintf(f.what, sizeof f.what, "%.190s", why.text);
+        if (st != ST_OK && f.detail[0] == 0)
+            snprintf(f.detail, sizeof f.detail, "%.190s", reason.text);
         apply_verdict(c, &f);
         tell(c, &f);
         mem_free(bytes);
@@ -256,23 +258,23 @@ check_segments(struct check *c, struct disk_error *e)
 /* --- snapshots --- */
 
 static enum status
-check_image(struct check *c, const char *name, uint64_t newest)
+check_snapshot(struct check *c, const char *name, uint64_t newest)
 {
     struct rlog_snapshot_meta meta;
     struct disk_finding f = finding_of(DISK_FILE_SNAPSHOT, "snapshots", name);
     uint64_t term;
-    (void)disk_image_parse(name, &f.last_index, &term);
-    enum status st = disk_verify_image(c->d, name, &meta, &f.offset);
+    (void)disk_snapshot_parse(name, &f.last_index, &term);
+    enum status st = disk_verify_snapshot(c->d, name, &meta, &f.offset);
     f.term = term;
     if (st == ST_OK) {
         f.size_bytes = meta.size_bytes;
-        snprintf(f.what, sizeof f.what,
+        snprintf(f.detail, sizeof f.detail,
                  "up to entry %" PRIu64 ", term %" PRIu64 ", %" PRIu64 " bytes%s",
                  meta.index, meta.term, meta.size_bytes,
                  meta.index != newest ? "; an older one, to be removed" : "");
     } else {
         f.is_damaged = f.has_offset = true;
-        snprintf(f.what, sizeof f.what, "damaged at %" PRIu64 ": %s", f.offset,
+        snprintf(f.detail, sizeof f.detail, "damaged at %" PRIu64 ": %s", f.offset,
                  f.offset == 0 ? "its head, or not its size" : "a chunk");
     }
     tell(c, &f);
@@ -280,40 +282,40 @@ check_image(struct check *c, const char *name, uint64_t newest)
 }
 
 static void
-check_images(struct check *c)
+check_snapshots(struct check *c)
 {
-    char names[DISK_IMAGES_MAX][DISK_NAME_MAX];
-    unsigned count = disk_list_images(c->d, names);
+    char names[DISK_SNAPSHOTS_MAX][DISK_NAME_MAX];
+    unsigned count = disk_list_snapshots(c->d, names);
     for (unsigned i = 0; i < count; i++) {
         uint64_t index = 0;
         uint64_t term;
-        (void)disk_image_parse(names[0], &index, &term);
-        enum status st = check_image(c, names[i], index);
+        (void)disk_snapshot_parse(names[0], &index, &term);
+        enum status st = check_snapshot(c, names[i], index);
         /* A start reads the newest one's chunks only when it restores it. */
-        if (i == 0 && st != ST_OK && c->v->why == ST_OK) {
-            c->v->why = st;
+        if (i == 0 && st != ST_OK && c->v->status == ST_OK) {
+            c->v->status = st;
             disk_error_set(&c->v->error, "%s/snapshots/%s: damaged chunk", c->d->dir,
                            names[i]);
-            disk_error_place(&c->v->error, "snapshots", names[i], 0);
+            disk_error_set_location(&c->v->error, "snapshots", names[i], 0);
         }
         if (st == ST_OK && c->v->snapshot_index == 0)
-            (void)disk_image_parse(names[i], &c->v->snapshot_index, &term);
+            (void)disk_snapshot_parse(names[i], &c->v->snapshot_index, &term);
     }
 }
 
 static void
-check_asides(struct check *c)
+check_quarantines(struct check *c)
 {
     int fd = openat(c->d->dir_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     DIR *dir = fd < 0 ? NULL : fdopendir(fd);
     const struct dirent *entry;
     int64_t at;
     while (dir != NULL && (entry = readdir(dir)) != NULL) {
-        if (!disk_aside_parse(entry->d_name, &at))
+        if (!disk_quarantine_parse(entry->d_name, &at))
             continue;
-        struct disk_finding f = finding_of(DISK_FILE_ASIDE, "", "");
+        struct disk_finding f = finding_of(DISK_FILE_QUARANTINE, "", "");
         snprintf(f.file, sizeof f.file, "%.60s", entry->d_name);
-        snprintf(f.what, sizeof f.what, "set aside; not needed by the node");
+        snprintf(f.detail, sizeof f.detail, "set aside; not needed by the node");
         tell(c, &f);
     }
     if (dir != NULL)
@@ -330,12 +332,12 @@ guess_owner(struct disk *d)
     struct disk_scan s = {0};
     if (disk_list_segments(d, &s, &e) == ST_OK)
         for (size_t i = 0; i < s.segment_count && d->node_id == 0; i++) {
-            struct segment_head head;
+            struct segment_header header;
             uint8_t *bytes = NULL;
             if (disk_load_segment(d, &s.segments[i], &bytes, &e) == ST_OK &&
-                segment_head_get(bytes, &head) == ST_OK) {
-                d->node_id = head.node_id;
-                d->cluster = head.cluster;
+                segment_header_get(bytes, &header) == ST_OK) {
+                d->node_id = header.node_id;
+                d->cluster = header.cluster;
             }
             mem_free(bytes);
         }
@@ -344,10 +346,10 @@ guess_owner(struct disk *d)
 }
 
 enum status
-disk_open_to_look(struct disk *d,
-                  const struct disk_options *o,
-                  struct disk_error *ret_meta_error,
-                  struct disk_error *e)
+disk_open_read_only(struct disk *d,
+                    const struct disk_options *o,
+                    struct disk_error *ret_meta_error,
+                    struct disk_error *e)
 {
     enum status st = disk_open_directory(d, e);
     if (st == ST_OK)
@@ -363,7 +365,7 @@ disk_open_to_look(struct disk *d,
         *e = *ret_meta_error;
         return meta;
     }
-    st = disk_open_folders(d, e);
+    st = disk_open_dirs(d, e);
     if (st == ST_OK && meta != ST_OK)
         guess_owner(d);
     return st == ST_OK ? disk_read_boot(d, o->boot_id, e) : st;
@@ -380,10 +382,10 @@ fill_verdict(struct check *c, const struct disk_scan *s)
     v->is_crashed = d->boot.is_crashed;
     v->is_rejoining = d->meta.rejoin != DISK_REJOIN_NONE;
     v->damaged_bodies = d->salvaged_count;
-    v->members = v->why == ST_OK && s->members.count > 0 ? s->members
-                 : v->error.members.count > 0            ? v->error.members
+    v->members = v->status == ST_OK && s->members.count > 0 ? s->members
+                 : v->error.members.count > 0               ? v->error.members
                                               : d->rlog.found.snapshot.members;
-    if (v->why != ST_OK || !s->has_record)
+    if (v->status != ST_OK || !s->has_record)
         return;
     v->is_torn = s->is_torn;
     v->first_index = s->first;
@@ -399,28 +401,28 @@ look(struct check *c, const struct disk_options *o)
     struct disk_error meta_error;
     struct disk_scan s = {0};
     bool is_discarded;
-    enum status st = disk_open_to_look(c->d, o, &meta_error, &v->error);
+    enum status st = disk_open_read_only(c->d, o, &meta_error, &v->error);
     if (st != ST_OK)
         return st;
-    v->why = disk_find_images(c->d, &v->error);
-    if (v->why == ST_OK)
-        v->why = disk_scan_log(c->d, &s, &v->error);
-    if (v->why == ST_OK)
-        v->why = disk_check_joined(c->d, &s, &is_discarded, &v->error);
+    v->status = disk_find_snapshots(c->d, &v->error);
+    if (v->status == ST_OK)
+        v->status = disk_scan_log(c->d, &s, &v->error);
+    if (v->status == ST_OK)
+        v->status = disk_check_joined(c->d, &s, &is_discarded, &v->error);
     if (meta_error.text[0] != 0) {
-        v->why = ST_CORRUPT;
+        v->status = ST_CORRUPT;
         v->error = meta_error;
     }
     fill_verdict(c, &s);
     disk_scan_fini(&s);
-    if (v->why != ST_OK && v->why != ST_CORRUPT && v->why != ST_VERSION &&
-        v->why != ST_DENIED)
-        return v->why;
+    if (v->status != ST_OK && v->status != ST_CORRUPT && v->status != ST_VERSION &&
+        v->status != ST_DENIED)
+        return v->status;
     check_meta(c);
     check_boot(c);
     st = check_segments(c, &v->error);
-    check_images(c);
-    check_asides(c);
+    check_snapshots(c);
+    check_quarantines(c);
     return st;
 }
 

@@ -33,7 +33,7 @@ open_writable(struct disk *d, const struct disk_options *o, struct disk_error *e
     if (st == ST_OK)
         st = disk_check_owner(d, o, e);
     if (st == ST_OK)
-        st = disk_open_folders(d, e);
+        st = disk_open_dirs(d, e);
     return st == ST_OK ? disk_read_boot(d, o->boot_id, e) : st;
 }
 
@@ -47,7 +47,7 @@ index_entries(struct disk *d, const struct disk_scan *s)
     d->first = s->first;
     d->last = s->first - 1;
     for (uint64_t i = 0; i < s->count; i++)
-        disk_set_place(d, s->first + i, &s->entries[i].place);
+        disk_set_location(d, s->first + i, &s->entries[i].location);
 }
 
 static enum status
@@ -57,7 +57,7 @@ scan(struct disk_entries *entries, struct disk_error *e)
     const struct rlog_snapshot_meta *snapshot = &d->rlog.found.snapshot;
     struct disk_scan s = {0};
     bool is_discarded = false;
-    enum status st = disk_find_images(d, e);
+    enum status st = disk_find_snapshots(d, e);
     if (st == ST_OK)
         st = disk_scan_log(d, &s, e);
     if (st == ST_OK)
@@ -86,9 +86,9 @@ disk_entries_open(const struct disk_options *options,
     struct disk_error meta_error;
     memset(ret_error, 0, sizeof *ret_error);
     entries->disk = disk_new(options);
-    enum status st =
-        is_writable ? open_writable(entries->disk, options, ret_error)
-                    : disk_open_to_look(entries->disk, options, &meta_error, ret_error);
+    enum status st = is_writable ? open_writable(entries->disk, options, ret_error)
+                                 : disk_open_read_only(entries->disk, options,
+                                                       &meta_error, ret_error);
     if (st == ST_OK)
         st = scan(entries, ret_error);
     if (st == ST_OK)
@@ -121,11 +121,11 @@ disk_entries_read(struct disk_entries *entries,
     return disk_read_entry(entries->disk, index, ret_entry);
 }
 
-static const struct disk_place *
+static const struct disk_location *
 place_of(const struct disk *d, const struct rlog_entry *entry)
 {
     assert(entry->index >= d->first && entry->index <= d->last);
-    return &d->places[entry->index & d->places_mask];
+    return &d->locations[entry->index & d->locations_mask];
 }
 
 static enum status
@@ -154,9 +154,9 @@ write_segment(struct disk *d,
     if (st == ST_OK)
         st = disk_check_segment(d, &segment, bytes, e);
     for (size_t i = 0; st == ST_OK && i < count; i++) {
-        const struct disk_place *place = place_of(d, &replacements[i]);
+        const struct disk_location *place = place_of(d, &replacements[i]);
         struct slice payload = rlog_payload(&replacements[i]);
-        struct record_head h;
+        struct record_header h;
         if (place->segment != number)
             continue;
         assert(payload.size == place->size);
@@ -167,8 +167,9 @@ write_segment(struct disk *d,
             break;
         }
         h.crc = crc32c(0, payload.data, payload.size);
-        record_head_put(bytes + place->offset, &h, segment.salt);
-        memcpy(bytes + place->offset + RECORD_HEAD_BYTES, payload.data, payload.size);
+        record_header_put(bytes + place->offset, &h, segment.salt);
+        memcpy(bytes + place->offset + DISK_RECORD_HEADER_BYTES, payload.data,
+               payload.size);
     }
     if (st == ST_OK &&
         disk_replace_file(&d->sys, to_fd, name, bytes, segment.bytes) != 0)
@@ -220,13 +221,13 @@ disk_entries_replace(struct disk_entries *entries,
                      const struct rlog_entry *replacements,
                      size_t count,
                      const char *reason,
-                     char ret_quarantine[DISK_ASIDE_NAME_BYTES],
+                     char ret_quarantine[DISK_QUARANTINE_NAME_BYTES],
                      struct disk_error *ret_error)
 {
     struct disk *d = entries->disk;
-    enum status st = disk_check_asides(d, false, ret_error);
+    enum status st = disk_check_quarantines(d, false, ret_error);
     if (st == ST_OK)
-        st = disk_make_aside(d, reason, ret_error);
+        st = disk_make_quarantine(d, reason, ret_error);
     if (st != ST_OK)
         return st;
     int copy_fd = create_copy_directory(d);
@@ -235,7 +236,7 @@ disk_entries_replace(struct disk_entries *entries,
     st = write_segments(d, replacements, count, true, copy_fd, ret_error);
     close(copy_fd);
     if (st == ST_OK)
-        st = disk_name_aside(d, ret_quarantine, ret_error);
+        st = disk_name_quarantine(d, ret_quarantine, ret_error);
     if (st == ST_OK)
         st = write_segments(d, replacements, count, false, d->log_fd, ret_error);
     disk_forget_fds(d); /* The cached descriptor may refer to a replaced file. */

@@ -51,7 +51,7 @@ enum status disk_entries_replace(struct disk_entries *entries,
                                  const struct rlog_entry *replacements,
                                  size_t count,
                                  const char *reason,
-                                 char ret_quarantine[DISK_ASIDE_NAME_BYTES],
+                                 char ret_quarantine[DISK_QUARANTINE_NAME_BYTES],
                                  struct disk_error *ret_error) MUST_USE;
 
 #endif

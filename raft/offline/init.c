@@ -87,11 +87,12 @@ write_first_entry(const struct disk_sys *sys,
 {
     struct bytes record = {0};
     struct bytes payload = {0};
-    struct segment_head head = {.number = 1, .cluster = cluster, .node_id = node_id};
-    if (getrandom(&head.salt, sizeof head.salt, 0) != sizeof head.salt)
+    struct segment_header header = {
+        .number = 1, .cluster = cluster, .node_id = node_id};
+    if (getrandom(&header.salt, sizeof header.salt, 0) != sizeof header.salt)
         return -1;
     rlog_members_encode(members, &payload);
-    struct record_head h = {
+    struct record_header h = {
         .size = (uint32_t)payload.size,
         .crc = crc32c(0, payload.data, payload.size),
         .type = RLOG_CHANGE,
@@ -100,14 +101,15 @@ write_first_entry(const struct disk_sys *sys,
         .index = 1,
         .term = 1,
     };
-    record_head_put(bytes_extend(&record, RECORD_HEAD_BYTES), &h, head.salt);
+    record_header_put(bytes_extend(&record, DISK_RECORD_HEADER_BYTES), &h, header.salt);
     bytes_put(&record, payload.data, payload.size);
     while (record.size % 8 != 0)
         bytes_put_u8(&record, 0);
-    int fd = disk_make_segment(sys, log_fd, &head, SEGMENT_HEAD_BYTES + record.size);
-    int rv = fd < 0
-                 ? -1
-                 : disk_write_at(sys, fd, record.data, record.size, SEGMENT_HEAD_BYTES);
+    int fd =
+        disk_make_segment(sys, log_fd, &header, SEGMENT_HEADER_BYTES + record.size);
+    int rv =
+        fd < 0 ? -1
+               : disk_write_at(sys, fd, record.data, record.size, SEGMENT_HEADER_BYTES);
     if (rv == 0)
         rv = sys->fdatasync(fd);
     int error = errno;
@@ -121,7 +123,7 @@ write_first_entry(const struct disk_sys *sys,
 
 /* A folder with nothing in it: what a broken attempt left there goes. */
 static int
-make_folder(int dir_fd, const char *name)
+make_dir(int dir_fd, const char *name)
 {
     if (mkdirat(dir_fd, name, 0700) != 0 && errno != EEXIST)
         return -1;
@@ -142,9 +144,9 @@ make_folder(int dir_fd, const char *name)
 }
 
 int
-disk_make_folders(int dir_fd)
+disk_make_dirs(int dir_fd)
 {
-    return make_folder(dir_fd, "log") != 0 ? -1 : make_folder(dir_fd, "snapshots");
+    return make_dir(dir_fd, "log") != 0 ? -1 : make_dir(dir_fd, "snapshots");
 }
 
 enum status
@@ -241,7 +243,7 @@ make(const char *dir,
     enum status st = disk_begin_directory(dir, &dir_fd, e);
     if (st != ST_OK)
         return st;
-    if (disk_make_folders(dir_fd) != 0 ||
+    if (disk_make_dirs(dir_fd) != 0 ||
         (members != NULL && make_log(dir_fd, node_id, cluster_id, members) != 0))
         st = fail(dir, e);
     else

@@ -9,7 +9,7 @@
 enum status
 disk_begin_directory(const char *dir, int *ret_dir_fd, struct disk_error *e) MUST_USE;
 /* Log and snapshots, both empty. -1 with errno. */
-int disk_make_folders(int dir_fd);
+int disk_make_dirs(int dir_fd);
 /* ...until here, when all of it is durable. */
 enum status disk_finish_directory(const char *dir,
                                   int dir_fd,
@@ -25,10 +25,10 @@ enum status disk_sort_first_members(struct rlog_members *members,
 
 /* check.c */
 struct disk_finding;
-enum status disk_open_to_look(struct disk *d,
-                              const struct disk_options *o,
-                              struct disk_error *ret_meta_error,
-                              struct disk_error *e) MUST_USE;
+enum status disk_open_read_only(struct disk *d,
+                                const struct disk_options *o,
+                                struct disk_error *ret_meta_error,
+                                struct disk_error *e) MUST_USE;
 /* The index of the last whole record after the first place that has none; 0. */
 uint64_t disk_walk_segment(const struct disk *d,
                            const struct disk_segment *segment,

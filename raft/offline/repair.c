@@ -33,23 +33,23 @@ fail(struct disk *d, struct disk_error *e, const char *what)
 
 /* The newest snapshot that is whole; those above it are given up. */
 static void
-choose_image(struct disk *d, struct disk_mend *m)
+choose_snapshot(struct disk *d, struct disk_repair *m)
 {
-    char names[DISK_IMAGES_MAX][DISK_NAME_MAX];
-    unsigned count = disk_list_images(d, names);
+    char names[DISK_SNAPSHOTS_MAX][DISK_NAME_MAX];
+    unsigned count = disk_list_snapshots(d, names);
     memset(&d->rlog.found.snapshot, 0, sizeof d->rlog.found.snapshot);
     for (unsigned i = 0; i < count; i++) {
         struct rlog_snapshot_meta meta;
         uint64_t offset;
-        if (disk_verify_image(d, names[i], &meta, &offset) == ST_OK) {
+        if (disk_verify_snapshot(d, names[i], &meta, &offset) == ST_OK) {
             d->rlog.found.snapshot = meta;
-            m->keep_image = meta.index;
+            m->keep_snapshot = meta.index;
             return;
         }
-        if (!m->drops_images)
-            snprintf(m->why, sizeof m->why, "snapshots/%.47s: damaged at %" PRIu64,
-                     names[i], offset);
-        m->drops_images = true;
+        if (!m->drops_snapshots)
+            snprintf(m->reason, sizeof m->reason,
+                     "snapshots/%.47s: damaged at %" PRIu64, names[i], offset);
+        m->drops_snapshots = true;
     }
 }
 
@@ -101,7 +101,7 @@ try_scan(struct disk *d, uint64_t *ret_last, bool *ret_discard, struct disk_erro
 
 /* Damage below the snapshot: what is left out is not needed. */
 static bool
-plan_drop(struct disk *d, struct disk_mend *m)
+plan_drop(struct disk *d, struct disk_repair *m)
 {
     struct disk_error e;
     struct disk_scan s = {0};
@@ -110,7 +110,7 @@ plan_drop(struct disk *d, struct disk_mend *m)
     uint64_t term = 0;
     bool is_discarded;
     see_all(d, &seen, &term);
-    if (m->keep_image == 0 || disk_list_segments(d, &s, &e) != ST_OK)
+    if (m->keep_snapshot == 0 || disk_list_segments(d, &s, &e) != ST_OK)
         return false;
     for (size_t i = 1; i < s.segment_count && m->drop_below == 0; i++) {
         d->scan_from = s.segments[i].number;
@@ -125,17 +125,17 @@ plan_drop(struct disk *d, struct disk_mend *m)
 
 /* Where the scan stopped; false when there is no such place. */
 static bool
-find_cut(struct disk *d, const struct disk_error *e, struct disk_mend *m)
+find_cut(struct disk *d, const struct disk_error *e, struct disk_repair *m)
 {
     struct disk_error other;
     struct disk_scan s = {0};
     if (strncmp(e->file, "log/", 4) == 0 &&
         disk_segment_parse(e->file + 4, &m->cut_segment)) {
-        m->cut_offset = e->offset < SEGMENT_HEAD_BYTES ? 0 : e->offset;
+        m->cut_offset = e->offset < SEGMENT_HEADER_BYTES ? 0 : e->offset;
         return true;
     }
     /* A hole between snapshot and log: the log goes. */
-    if (strcmp(e->file, "log") == 0 && m->keep_image != 0 &&
+    if (strcmp(e->file, "log") == 0 && m->keep_snapshot != 0 &&
         disk_list_segments(d, &s, &other) == ST_OK && s.segment_count > 0)
         m->cut_segment = s.segments[0].number;
     m->cut_offset = 0;
@@ -144,7 +144,7 @@ find_cut(struct disk *d, const struct disk_error *e, struct disk_mend *m)
 }
 
 static void
-plan_cut(struct disk *d, const struct disk_error *why, struct disk_mend *m)
+plan_cut(struct disk *d, const struct disk_error *reason, struct disk_repair *m)
 {
     struct disk_error e;
     uint64_t last = 0;
@@ -154,27 +154,27 @@ plan_cut(struct disk *d, const struct disk_error *why, struct disk_mend *m)
     see_all(d, &seen, &term);
     /* As it will be then. */
     d->boot = (struct disk_boot){.is_crashed = true};
-    m->is_boot = why->file[0] == 0 && try_scan(d, &last, &is_discarded, &e) == ST_OK &&
-                 !is_discarded;
+    m->is_boot = reason->file[0] == 0 &&
+                 try_scan(d, &last, &is_discarded, &e) == ST_OK && !is_discarded;
     if (m->is_boot) {
         m->is_possible = true;
         m->lost_first = last + 1;
         return;
     }
-    if (!find_cut(d, why, m))
+    if (!find_cut(d, reason, m))
         return;
     d->scan_until = m->cut_segment;
     d->scan_offset = m->cut_offset;
     m->is_possible = try_scan(d, &last, &is_discarded, &e) == ST_OK;
     d->scan_until = d->scan_offset = 0;
     if (!m->is_possible)
-        snprintf(m->why, sizeof m->why, "%.300s", e.text);
+        snprintf(m->reason, sizeof m->reason, "%.300s", e.text);
     m->lost_first = last + 1;
     m->lost_last = seen > last ? seen : last + 1;
 }
 
 static void
-plan_log(struct disk *d, struct disk_mend *m, struct rlog_members *ret_members)
+plan_log(struct disk *d, struct disk_repair *m, struct rlog_members *ret_members)
 {
     struct disk_error e;
     uint64_t last;
@@ -184,7 +184,7 @@ plan_log(struct disk *d, struct disk_mend *m, struct rlog_members *ret_members)
     m->is_possible = st == ST_OK;
     if (st == ST_OK)
         return;
-    snprintf(m->why, sizeof m->why, "%.319s", e.text);
+    snprintf(m->reason, sizeof m->reason, "%.319s", e.text);
     if (st == ST_CORRUPT && plan_drop(d, m))
         m->is_possible = true;
     else if (st == ST_CORRUPT)
@@ -193,7 +193,7 @@ plan_log(struct disk *d, struct disk_mend *m, struct rlog_members *ret_members)
 
 /* A term that this node cannot have voted in: only where it alone votes. */
 static void
-plan_meta(struct disk *d, const struct disk_options *o, struct disk_mend *m)
+plan_meta(struct disk *d, const struct disk_options *o, struct disk_repair *m)
 {
     uint64_t index = 0;
     see_all(d, &index, &m->term);
@@ -204,7 +204,7 @@ plan_meta(struct disk *d, const struct disk_options *o, struct disk_mend *m)
     if (o->node_id == 0 || (d->node_id != 0 && o->node_id != d->node_id) ||
         (d->node_id != 0 && get_u64(o->cluster_id) != d->cluster)) {
         m->is_possible = false;
-        snprintf(m->why, sizeof m->why,
+        snprintf(m->reason, sizeof m->reason,
                  "both copies of meta are damaged: name the node's configuration with "
                  "--config, so that they can be made anew");
     }
@@ -213,15 +213,15 @@ plan_meta(struct disk *d, const struct disk_options *o, struct disk_mend *m)
 static enum status
 plan(struct disk *d,
      const struct disk_options *o,
-     struct disk_mend *m,
+     struct disk_repair *m,
      struct disk_error *e)
 {
     struct disk_error meta_error;
     struct rlog_members members = {0};
-    enum status st = disk_open_to_look(d, o, &meta_error, e);
+    enum status st = disk_open_read_only(d, o, &meta_error, e);
     if (st != ST_OK)
         return st;
-    choose_image(d, m);
+    choose_snapshot(d, m);
     plan_log(d, m, &members);
     if (meta_error.text[0] != 0)
         plan_meta(d, o, m);
@@ -230,7 +230,7 @@ plan(struct disk *d,
         m->by_others = rlog_members_can_spare(&members, d->node_id);
     if (members.count == 0 || (m->is_meta && !is_lone)) {
         m->is_possible = false;
-        snprintf(m->why, sizeof m->why, "%s",
+        snprintf(m->reason, sizeof m->reason, "%s",
                  members.count == 0
                      ? "who the members are cannot be read from log or snapshot"
                      : "both copies of meta are damaged: in which term this node voted "
@@ -240,14 +240,14 @@ plan(struct disk *d,
 }
 
 enum status
-disk_mend_plan(const struct disk_options *options,
-               struct disk_mend *ret_mend,
-               struct disk_error *ret_error)
+disk_repair_plan(const struct disk_options *options,
+                 struct disk_repair *ret_repair,
+                 struct disk_error *ret_error)
 {
-    memset(ret_mend, 0, sizeof *ret_mend);
+    memset(ret_repair, 0, sizeof *ret_repair);
     memset(ret_error, 0, sizeof *ret_error);
     struct disk *d = disk_new(options);
-    enum status st = plan(d, options, ret_mend, ret_error);
+    enum status st = plan(d, options, ret_repair, ret_error);
     disk_free(d);
     return st;
 }
@@ -282,7 +282,7 @@ copy_file(int from_fd, const char *name, int to_fd)
 
 /* All files of a folder, as links but for the one that will be written to. */
 static int
-keep_folder(struct disk *d, int from_fd, const char *path, const char *written)
+keep_dir(struct disk *d, int from_fd, const char *path, const char *written)
 {
     int rv = -1;
     int to_fd = -1;
@@ -313,25 +313,25 @@ keep_folder(struct disk *d, int from_fd, const char *path, const char *written)
 
 static enum status
 keep_all(struct disk *d,
-         const struct disk_mend *m,
-         char ret_aside[DISK_ASIDE_NAME_BYTES],
+         const struct disk_repair *m,
+         char ret_quarantine[DISK_QUARANTINE_NAME_BYTES],
          struct disk_error *e)
 {
     char written[DISK_NAME_MAX] = "";
     if (m->cut_segment != 0)
         disk_segment_name(m->cut_segment, written);
-    enum status st = disk_check_asides(d, false, e);
+    enum status st = disk_check_quarantines(d, false, e);
     if (st == ST_OK)
-        st = disk_make_aside(d, m->why, e);
-    if (st == ST_OK && (keep_folder(d, d->log_fd, "quarantine/log", written) != 0 ||
-                        keep_folder(d, d->snap_fd, "quarantine/snapshots", "") != 0))
+        st = disk_make_quarantine(d, m->reason, e);
+    if (st == ST_OK && (keep_dir(d, d->log_fd, "quarantine/log", written) != 0 ||
+                        keep_dir(d, d->snap_fd, "quarantine/snapshots", "") != 0))
         st = fail(d, e, "copying");
-    return st == ST_OK ? disk_name_aside(d, ret_aside, e) : st;
+    return st == ST_OK ? disk_name_quarantine(d, ret_quarantine, e) : st;
 }
 
 /* The newest first: what is left at any moment is a beginning, and damaged still. */
 static int
-cut_log(struct disk *d, const struct disk_mend *m)
+cut_log(struct disk *d, const struct disk_repair *m)
 {
     struct disk_error e;
     struct disk_scan s = {0};
@@ -361,39 +361,39 @@ cut_log(struct disk *d, const struct disk_mend *m)
 }
 
 static int
-drop_images(struct disk *d, const struct disk_mend *m)
+drop_snapshots(struct disk *d, const struct disk_repair *m)
 {
-    char names[DISK_IMAGES_MAX][DISK_NAME_MAX];
-    unsigned count = m->drops_images ? disk_list_images(d, names) : 0;
+    char names[DISK_SNAPSHOTS_MAX][DISK_NAME_MAX];
+    unsigned count = m->drops_snapshots ? disk_list_snapshots(d, names) : 0;
     for (unsigned i = 0; i < count; i++) {
         uint64_t index = 0;
         uint64_t term;
-        (void)disk_image_parse(names[i], &index, &term);
-        if (index > m->keep_image && unlinkat(d->snap_fd, names[i], 0) != 0)
+        (void)disk_snapshot_parse(names[i], &index, &term);
+        if (index > m->keep_snapshot && unlinkat(d->snap_fd, names[i], 0) != 0)
             return -1;
     }
     return fsync(d->snap_fd);
 }
 
 static enum status
-mend(struct disk *d,
-     const struct disk_options *o,
-     const struct disk_mend *m,
-     char ret_aside[DISK_ASIDE_NAME_BYTES],
-     struct disk_error *e)
+repair(struct disk *d,
+       const struct disk_options *o,
+       const struct disk_repair *m,
+       char ret_quarantine[DISK_QUARANTINE_NAME_BYTES],
+       struct disk_error *e)
 {
     struct disk_error ignored;
     enum status st = disk_open_directory(d, e);
     if (st == ST_OK)
         st = disk_lock(d, e);
     if (st == ST_OK)
-        st = disk_open_folders(d, e);
+        st = disk_open_dirs(d, e);
     if (st == ST_OK && disk_read_meta(d, &ignored) != ST_OK && !m->is_meta) {
         *e = ignored;
         st = ST_CORRUPT;
     }
     if (st == ST_OK)
-        st = keep_all(d, m, ret_aside, e);
+        st = keep_all(d, m, ret_quarantine, e);
     if (st != ST_OK)
         return st;
     if (m->is_meta) {
@@ -403,21 +403,21 @@ mend(struct disk *d,
     /* Gated, and in a new term: what was acknowledged may be gone. */
     d->boot = (struct disk_boot){.is_crashed = true};
     if (disk_write_boot(d) != ST_OK || disk_write_meta(d) != ST_OK ||
-        drop_images(d, m) != 0 || cut_log(d, m) != 0)
+        drop_snapshots(d, m) != 0 || cut_log(d, m) != 0)
         return fail(d, e, "writing");
     return ST_OK;
 }
 
 enum status
-disk_mend_do(const struct disk_options *options,
-             const struct disk_mend *to_mend,
-             char ret_aside[DISK_ASIDE_NAME_BYTES],
-             struct disk_error *ret_error)
+disk_repair_apply(const struct disk_options *options,
+                  const struct disk_repair *to_mend,
+                  char ret_quarantine[DISK_QUARANTINE_NAME_BYTES],
+                  struct disk_error *ret_error)
 {
     memset(ret_error, 0, sizeof *ret_error);
-    ret_aside[0] = 0;
+    ret_quarantine[0] = 0;
     struct disk *d = disk_new(options);
-    enum status st = mend(d, options, to_mend, ret_aside, ret_error);
+    enum status st = repair(d, options, to_mend, ret_quarantine, ret_error);
     disk_free(d);
     return st;
 }

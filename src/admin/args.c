@@ -10,7 +10,7 @@
 #include <string.h>
 #include <time.h>
 
-#define COUNT_MOST 1000000000u
+#define COUNT_MAX 1000000000u
 
 static const struct {
     const char *name;
@@ -72,7 +72,7 @@ static bool
 read_count(const char *text, uint32_t *ret_count)
 {
     uint64_t count = 0;
-    if (!command_read_number(text, &count) || count > COUNT_MOST)
+    if (!command_read_number(text, &count) || count > COUNT_MAX)
         return false;
     *ret_count = (uint32_t)count;
     return true;
@@ -144,7 +144,7 @@ set_option(struct command_args *args, enum command_option option, const char *va
         args->tier = strcmp(value, "dev") == 0 ? TIER_DEV : TIER_STANDARD;
         return args->tier == TIER_DEV || strcmp(value, "standard") == 0;
     case COMMAND_SETTINGS:
-    case COMMAND_NO_WORD:
+    case COMMAND_NO_POSITIONAL:
         break;
     }
     return false;
@@ -181,20 +181,20 @@ command_read_args(struct command *command,
         size_t begin = i;
         if (is_option && read_option(command, options, &i, &args))
             continue;
-        if (is_option || (options & COMMAND_NO_WORD) != 0 ||
-            (args.word != NULL && !has_settings)) {
+        if (is_option || (options & COMMAND_NO_POSITIONAL) != 0 ||
+            (args.positional != NULL && !has_settings)) {
             command_fail(command, EXIT_USAGE,
                          i > begin ? "the value of %s is missing or wrong"
                                    : "'%s' cannot stand here",
                          word);
             return false;
         }
-        if (args.word == NULL)
-            args.word = word;
+        if (args.positional == NULL)
+            args.positional = word;
         else
             args.settings[args.setting_count++] = word;
     }
-    if (has_settings && args.word == NULL) {
+    if (has_settings && args.positional == NULL) {
         command_fail(command, EXIT_USAGE, "which %s? its name is wanted",
                      command->argv[0]);
         return false;
@@ -239,10 +239,11 @@ command_find(struct command *command, enum queue_kind kind, const char *name)
 {
     const struct queue *q = state_queue_by_name(replica_state(command->node->replica),
                                                 slice_from_text(name));
-    if (command->queue_rights != 0 &&
-        !caller_needs(command, command->queue_rights, name))
+    if (command->queue_permissions != 0 &&
+        !caller_needs(command, command->queue_permissions, name))
         return NULL;
-    bool is_seen = command->queue_rights != 0 || (q != NULL && caller_sees(command, q));
+    bool is_seen =
+        command->queue_permissions != 0 || (q != NULL && caller_sees(command, q));
     if (!is_seen && !caller_needs(command, ACCESS_TO_SEE, name))
         return NULL;
     if (q != NULL && (kind == KIND_QUEUE || kind == command_kind_of(command, q)))
@@ -283,7 +284,7 @@ command_find_queue(struct command *command, const struct command_args *args)
 void
 command_fail_status(struct command *command, enum status st, const char *not_found)
 {
-    command->code = st == ST_FULL ? FAILURE_NO_ROOM : 0;
+    command->code = st == ST_FULL ? FAILURE_NO_DISK_SPACE : 0;
     if (st == ST_NOTFOUND)
         command_fail(command, EXIT_NOT_FOUND, "%s", not_found);
     else if (st == ST_FULL)
@@ -308,23 +309,23 @@ command_fail_status(struct command *command, enum status st, const char *not_fou
 void
 command_fail_code(struct command *command, unsigned code)
 {
-    if (code == FAILURE_NO_ROOM)
+    if (code == FAILURE_NO_DISK_SPACE)
         command_fail_status(command, ST_FULL, "");
     else
         command_refuse(command, code, "%s", failure_text(code));
 }
 
 void
-command_answer(struct command *command)
+command_reply(struct command *command)
 {
     command_wait_batch(command, broker_barrier(replica_broker(command->node->replica)));
 }
 
 void
-command_answer_look(struct command *command)
+command_reply_query(struct command *command)
 {
     if (command->caller != NULL)
-        command_answer(command);
+        command_reply(command);
     else
         command_done(command);
 }
@@ -386,7 +387,7 @@ command_list(struct command *command,
     const struct state *s = replica_state(command->node->replica);
     struct command_args args;
     struct json_writer w;
-    if (!command_read_args(command, options | COMMAND_NO_WORD, &args))
+    if (!command_read_args(command, options | COMMAND_NO_POSITIONAL, &args))
         return;
     enum queue_kind kind = args.topic != NULL          ? KIND_TOPIC
                            : args.subscription != NULL ? KIND_SUBSCRIPTION
@@ -405,12 +406,12 @@ command_list(struct command *command,
         bool is_fed = kind == KIND_TOPIC && q->subscription != NULL &&
                       q->subscription->topic == only;
         if ((only == NULL || only == q || is_fed) &&
-            (command->queue_rights != 0
-                 ? caller_has(command, command->queue_rights, q->name)
+            (command->queue_permissions != 0
+                 ? caller_has(command, command->queue_permissions, q->name)
                  : caller_sees(command, q)))
             put_cb(command, &w, q);
     }
     json_array_end(&w);
     json_object_end(&w);
-    command_answer_look(command);
+    command_reply_query(command);
 }

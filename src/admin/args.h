@@ -8,29 +8,29 @@
 #include "base/json.h"
 
 enum command_option {
-    COMMAND_QUEUE = 1 << 0,         /* --queue NAME */
-    COMMAND_ALL = 1 << 1,           /* --all */
-    COMMAND_COUNT = 1 << 2,         /* --count N */
-    COMMAND_FILTER = 1 << 3,        /* --filter NAME=VALUE[,NAME=VALUE]... */
-    COMMAND_DRY = 1 << 4,           /* --dry-run */
-    COMMAND_CLOSE = 1 << 5,         /* --close */
-    COMMAND_KEEP = 1 << 6,          /* --keep SECS */
-    COMMAND_ALLOW = 1 << 7,         /* --allow RULES */
-    COMMAND_RATE = 1 << 8,          /* --rate N */
-    COMMAND_TO = 1 << 9,            /* --to NAME, or TIME */
-    COMMAND_NO_WAIT = 1 << 10,      /* --no-wait */
-    COMMAND_TIER = 1 << 11,         /* --tier standard|dev */
-    COMMAND_TOPIC = 1 << 12,        /* --topic NAME */
-    COMMAND_SUBSCRIPTION = 1 << 13, /* --subscription NAME */
-    COMMAND_KINDS = 1 << 14,        /* --kinds KIND,... */
-    COMMAND_PREFIX = 1 << 15,       /* --prefix PATH */
-    COMMAND_FROM = 1 << 16,         /* --from TIME */
-    COMMAND_KEY = 1 << 17,          /* --key KEY */
-    COMMAND_SETTINGS = 1 << 18,     /* no option: a name, then SETTING=VALUE... */
-    COMMAND_NO_WORD = 1 << 19,      /* no option: there are options alone */
-    COMMAND_STATE = 1 << 20,        /* --state STATE */
-    COMMAND_MATCH = 1 << 21,        /* --match TEXT */
-    COMMAND_AFTER = 1 << 22,        /* --after ID or NUMBER */
+    COMMAND_QUEUE = 1 << 0,          /* --queue NAME */
+    COMMAND_ALL = 1 << 1,            /* --all */
+    COMMAND_COUNT = 1 << 2,          /* --count N */
+    COMMAND_FILTER = 1 << 3,         /* --filter NAME=VALUE[,NAME=VALUE]... */
+    COMMAND_DRY = 1 << 4,            /* --dry-run */
+    COMMAND_CLOSE = 1 << 5,          /* --close */
+    COMMAND_KEEP = 1 << 6,           /* --keep SECS */
+    COMMAND_ALLOW = 1 << 7,          /* --allow RULES */
+    COMMAND_RATE = 1 << 8,           /* --rate N */
+    COMMAND_TO = 1 << 9,             /* --to NAME, or TIME */
+    COMMAND_NO_WAIT = 1 << 10,       /* --no-wait */
+    COMMAND_TIER = 1 << 11,          /* --tier standard|dev */
+    COMMAND_TOPIC = 1 << 12,         /* --topic NAME */
+    COMMAND_SUBSCRIPTION = 1 << 13,  /* --subscription NAME */
+    COMMAND_KINDS = 1 << 14,         /* --kinds KIND,... */
+    COMMAND_PREFIX = 1 << 15,        /* --prefix PATH */
+    COMMAND_FROM = 1 << 16,          /* --from TIME */
+    COMMAND_KEY = 1 << 17,           /* --key KEY */
+    COMMAND_SETTINGS = 1 << 18,      /* no option: a name, then SETTING=VALUE... */
+    COMMAND_NO_POSITIONAL = 1 << 19, /* no option: there are options alone */
+    COMMAND_STATE = 1 << 20,         /* --state STATE */
+    COMMAND_MATCH = 1 << 21,         /* --match TEXT */
+    COMMAND_AFTER = 1 << 22,         /* --after ID or NUMBER */
 };
 
 /* What has a name among the queues. */
@@ -42,7 +42,7 @@ enum queue_kind {
 };
 
 struct command_args {
-    const char *word; /* the only word, or NULL */
+    const char *positional; /* the only word, or NULL */
     const char *queue;
     const char *filter;
     const char *allow;
@@ -88,10 +88,10 @@ enum queue_kind command_noun_kind(const struct command *command);
 const struct queue *
 command_find(struct command *command, enum queue_kind kind, const char *name) MUST_USE;
 /* Answers when all that was decided so far is committed: no answer is stale. */
-void command_answer(struct command *command);
+void command_reply(struct command *command);
 /* The same for a command that only looks. The operator is answered at once, and so can
  * look at a cluster that commits nothing. */
-void command_answer_look(struct command *command);
+void command_reply_query(struct command *command);
 /* Answers with a list named so: what put_cb adds to it for each queue that the caller
  * may see; --queue or --subscription names one, --topic its subscriptions. */
 typedef void

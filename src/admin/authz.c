@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-/* What a key needs for a command that is not COMMAND_BY_RIGHT: one of the rights on the queue
+/* What a key needs for a command that is not COMMAND_BY_PERMISSION: one of the rights on the queue
  * that it is about, and one on all names; 0: none, or the command asks for them itself. Whatever
  * is not here needs admin on all names. */
 static const struct need {
@@ -49,36 +49,36 @@ log_in(struct command *command)
     struct access_keys *keys = keyring_get(&command->node->keyring);
     const struct access_key *key =
         access_log_in(keys, &command->login->given, node_wall_ms());
-    bool is_good = key != NULL;
-    if (is_good)
+    bool is_valid = key != NULL;
+    if (is_valid)
         command->login->key = *key;
     access_keys_put(keys);
-    if (!is_good)
+    if (!is_valid)
         command_refuse(command, FAILURE_LOGIN, ACCESS_LOGIN_REFUSAL);
-    return is_good;
+    return is_valid;
 }
 
 bool
-caller_admit(struct command *command, bool is_by_right)
+caller_admit(struct command *command, bool is_by_permission)
 {
-    struct need need = {.on_all = is_by_right ? 0 : ACCESS_ADMIN};
+    struct need need = {.on_all = is_by_permission ? 0 : ACCESS_ADMIN};
     if (command->login != NULL && !log_in(command))
         return false;
     for (size_t i = 0; i < sizeof NEEDS / sizeof NEEDS[0]; i++)
         if (strcmp(NEEDS[i].noun, command->argv[0]) == 0 &&
             strcmp(NEEDS[i].verb, command->argv[1]) == 0)
             need = NEEDS[i];
-    command->queue_rights = need.on_queue;
+    command->queue_permissions = need.on_queue;
     return need.on_all == 0 || caller_needs(command, need.on_all, ALL_NAMES);
 }
 
 bool
-caller_has(const struct command *command, uint8_t rights, const char *name)
+caller_has(const struct command *command, uint8_t permissions, const char *name)
 {
     struct access_verdict verdict;
     if (command->caller == NULL)
         return true;
-    if (!access_judge(command->caller, slice_from_text(name), rights, &verdict))
+    if (!access_check(command->caller, slice_from_text(name), permissions, &verdict))
         return false;
     const struct state *s = replica_state(command->node->replica);
     return (!verdict.denies_queue && !verdict.denies_dlq) ||
@@ -94,15 +94,15 @@ caller_sees(const struct command *command, const struct queue *q)
 }
 
 bool
-caller_needs(struct command *command, uint8_t rights, const char *name)
+caller_needs(struct command *command, uint8_t permissions, const char *name)
 {
-    if (caller_has(command, rights, name))
+    if (caller_has(command, permissions, name))
         return true;
-    const char *least = (rights & ACCESS_PUBLISH) != 0   ? "publish"
-                        : (rights & ACCESS_INSPECT) != 0 ? "inspect"
-                        : (rights & ACCESS_MANAGE) != 0  ? "manage"
-                                                         : "admin";
-    command_refuse(command, FAILURE_DENIED, "this needs the right %s on '%s'", least,
+    const char *min = (permissions & ACCESS_PUBLISH) != 0   ? "publish"
+                      : (permissions & ACCESS_INSPECT) != 0 ? "inspect"
+                      : (permissions & ACCESS_MANAGE) != 0  ? "manage"
+                                                            : "admin";
+    command_refuse(command, FAILURE_DENIED, "this needs the right %s on '%s'", min,
                    name);
     return false;
 }

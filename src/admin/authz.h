@@ -14,12 +14,13 @@
 
 /* Before a command runs: is its login good, and may its caller give such a command at all?
  * False: the command has failed and is gone. */
-bool caller_admit(struct command *command, bool is_by_right) MUST_USE;
+bool caller_admit(struct command *command, bool is_by_permission) MUST_USE;
 /* Whether the caller has one of these rights on the name. */
-bool caller_has(const struct command *command, uint8_t rights, const char *name);
+bool caller_has(const struct command *command, uint8_t permissions, const char *name);
 /* Whether it may see q: a subscription is seen from its topic too. */
 bool caller_sees(const struct command *command, const struct queue *q);
 /* As caller_has(). False: the command has failed (FAILURE_DENIED) and is gone. */
-bool caller_needs(struct command *command, uint8_t rights, const char *name) MUST_USE;
+bool
+caller_needs(struct command *command, uint8_t permissions, const char *name) MUST_USE;
 
 #endif

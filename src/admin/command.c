@@ -249,7 +249,7 @@ command_json(const struct command *command)
 }
 
 void
-command_write_answer(const struct command *command, struct bytes *out)
+command_write_reply(const struct command *command, struct bytes *out)
 {
     struct json_writer w;
     json_write_begin(&w, out);

@@ -19,7 +19,7 @@ enum status command_read(struct command *command, struct slice line) MUST_USE;
 void command_write(const struct command *command, struct bytes *out);
 /* Append the lines that a client of the control socket gets (socket.h), with their ends. */
 void command_write_progress(struct slice json, struct bytes *out);
-void command_write_answer(const struct command *command, struct bytes *out);
+void command_write_reply(const struct command *command, struct bytes *out);
 /* The object that it answers with; borrowed. */
 struct slice command_json(const struct command *command);
 

@@ -9,7 +9,7 @@
 #include "broker/audit.h"
 #include "protocol/websocket/reply.h"
 
-#define REPLY_MOST_BYTES (LIMIT_FRAME_BYTES - 64)
+#define REPLY_MAX_BYTES (LIMIT_FRAME_BYTES - 64)
 
 /* For a forwarded command that another node asked for. */
 struct asked {
@@ -19,10 +19,10 @@ struct asked {
 };
 
 void
-errands_init(struct errands *e, struct node *n)
+dispatcher_init(struct dispatcher *e, struct node *n)
 {
     e->node = n;
-    list_init(&e->held);
+    list_init(&e->deferred);
     list_init(&e->waiting);
     list_init(&e->forwarded);
 }
@@ -30,7 +30,7 @@ errands_init(struct errands *e, struct node *n)
 /* --- to the leader and back --- */
 
 static void
-forward(struct errands *e, struct command *command, uint64_t leader)
+forward(struct dispatcher *e, struct command *command, uint64_t leader)
 {
     struct bytes body = {.is_secret = true};
     command->id = ++e->next_id;
@@ -44,15 +44,15 @@ forward(struct errands *e, struct command *command, uint64_t leader)
 }
 
 void
-control_ask_peer(struct node *n,
-                 uint64_t peer,
-                 const char *line,
-                 void (*done_cb)(void *ctx, struct command *command),
-                 void *done_ctx)
+control_request_peer(struct node *n,
+                     uint64_t peer,
+                     const char *line,
+                     void (*done_cb)(void *ctx, struct command *command),
+                     void *done_ctx)
 {
     struct command *command = command_new(n, done_cb, done_ctx);
     if (command_read(command, slice_from_text(line)) == ST_OK)
-        forward(control_errands(n->control), command, peer);
+        forward(control_dispatcher(n->control), command, peer);
     else
         command_fail(command, EXIT_USAGE, "that is no command");
 }
@@ -66,7 +66,7 @@ asked_done_cb(void *ctx, struct command *command)
         mem_free(asked);
         return;
     }
-    if (command->json.size + command->text.size > REPLY_MOST_BYTES) {
+    if (command->json.size + command->text.size > REPLY_MAX_BYTES) {
         bytes_clear(&command->json);
         bytes_clear(&command->text);
         command->exit = EXIT_REFUSED;
@@ -89,9 +89,9 @@ asked_done_cb(void *ctx, struct command *command)
 static bool
 is_between_leaders(const struct node *n, const struct replica_status *status)
 {
-    return replica_is_handing_over(n->replica) ||
+    return replica_is_transferring(n->replica) ||
            (status->log.leader == n->config->node_id && !status->is_serving &&
-            !status->is_frozen);
+            !status->is_fenced);
 }
 
 /* One step of a command, which may be gone afterwards. */
@@ -105,23 +105,23 @@ act(struct command *command, void (*step_cb)(struct command *command))
 }
 
 void
-errands_run(struct errands *e, struct command *command)
+dispatcher_run(struct dispatcher *e, struct command *command)
 {
     struct node *n = e->node;
     struct replica_status status;
-    enum command_place place = command_place(command);
+    enum command_routing place = command_routing(command);
     bool was_forwarded = command->done_cb == asked_done_cb; /* never twice */
     replica_get_status(n->replica, &status);
-    if ((place == COMMAND_AT_LEADER || place == COMMAND_BY_RIGHT) &&
+    if ((place == COMMAND_AT_LEADER || place == COMMAND_BY_PERMISSION) &&
         is_between_leaders(n, &status))
-        list_push_back(&e->held, &command->link);
+        list_push_back(&e->deferred, &command->link);
     else if (place == COMMAND_HERE || status.is_serving)
         act(command, command_run);
     else if (was_forwarded ||
              command->own_queue != NULL) /* no frame has a client of wss */
         command_fail(command, EXIT_NO_LEADER, "the leader has just changed: try again");
     else if (n->is_removed && place != COMMAND_AT_LEADER_IF_ANY)
-        command_answer_removed(command);
+        command_reply_removed(command);
     else if (!n->is_removed && status.log.leader != 0 &&
              status.log.leader != n->config->node_id)
         forward(e, command, status.log.leader);
@@ -133,23 +133,23 @@ errands_run(struct errands *e, struct command *command)
 }
 
 void
-errands_begin(struct errands *e, struct command *command, struct slice line)
+dispatcher_begin(struct dispatcher *e, struct command *command, struct slice line)
 {
     if (command_read(command, line) == ST_OK)
-        errands_run(e, command);
+        dispatcher_run(e, command);
     else
         command_fail(command, EXIT_USAGE,
                      "a line {\"argv\":[\"noun\",\"verb\"]} is wanted");
 }
 
 static enum status
-take_reply(struct errands *e, struct slice body)
+take_reply(struct dispatcher *e, struct slice body)
 {
     struct reader r = reader_of(body);
     uint64_t id = read_u64(&r);
     uint8_t exit = read_u8(&r);
-    struct slice json = read_block(&r, REPLY_MOST_BYTES);
-    struct slice text = read_block(&r, REPLY_MOST_BYTES);
+    struct slice json = read_block(&r, REPLY_MAX_BYTES);
+    struct slice text = read_block(&r, REPLY_MAX_BYTES);
     if (!reader_done(&r))
         return ST_INVALID;
     LIST_FOREACH (node, &e->forwarded) {
@@ -166,7 +166,7 @@ take_reply(struct errands *e, struct slice body)
 }
 
 enum status
-errands_frame(struct errands *e, uint64_t peer, uint8_t kind, struct slice body)
+dispatcher_frame(struct dispatcher *e, uint64_t peer, uint8_t kind, struct slice body)
 {
     if (kind == CONTROL_REPLY)
         return take_reply(e, body);
@@ -174,8 +174,8 @@ errands_frame(struct errands *e, uint64_t peer, uint8_t kind, struct slice body)
         return ST_INVALID;
     struct asked *asked = mem_calloc(1, sizeof *asked);
     *asked = (struct asked){.node = e->node, .peer = peer, .id = get_u64(body.data)};
-    errands_begin(e, command_new(e->node, asked_done_cb, asked),
-                  slice_of(body.data + 8, body.size - 8));
+    dispatcher_begin(e, command_new(e->node, asked_done_cb, asked),
+                     slice_of(body.data + 8, body.size - 8));
     return ST_OK;
 }
 
@@ -187,7 +187,7 @@ command_wait_batch(struct command *command, uint64_t batch)
     struct node *n = command->node;
     command->batch = batch;
     command->lead_count = replica_lead_count(n->replica);
-    list_push_back(&control_errands(n->control)->waiting, &command->link);
+    list_push_back(&control_dispatcher(n->control)->waiting, &command->link);
 }
 
 bool
@@ -195,18 +195,18 @@ command_may_decide(struct command *command)
 {
     struct node *n = command->node;
     if (broker_is_leading(replica_broker(n->replica)) &&
-        !replica_is_handing_over(n->replica)) {
+        !replica_is_transferring(n->replica)) {
         broker_set_actor(replica_broker(n->replica), &command->actor);
         return true;
     }
-    list_push_back(&control_errands(n->control)->held, &command->link);
+    list_push_back(&control_dispatcher(n->control)->deferred, &command->link);
     return false;
 }
 
 uint64_t
 command_wait_reply(struct command *command)
 {
-    command->id = CONTROL_CONN | ++control_errands(command->node->control)->next_id;
+    command->id = CONTROL_CONN | ++control_dispatcher(command->node->control)->next_id;
     command_wait_batch(command, UINT64_MAX); /* the reply comes, or the term ends */
     return command->id;
 }
@@ -222,9 +222,9 @@ is_late(struct command *command, uint64_t now_ms)
 }
 
 static void
-turn_held(struct errands *e, uint64_t now_ms)
+tick_held(struct dispatcher *e, uint64_t now_ms)
 {
-    LIST_FOREACH_SAFE (node, &e->held) {
+    LIST_FOREACH_SAFE (node, &e->deferred) {
         struct command *command = CONTAINER_OF(node, struct command, link);
         struct replica_status status;
         replica_get_status(e->node->replica, &status);
@@ -232,7 +232,7 @@ turn_held(struct errands *e, uint64_t now_ms)
             is_between_leaders(e->node, &status))
             continue;
         list_remove(&command->link);
-        errands_run(e, command);
+        dispatcher_run(e, command);
     }
 }
 
@@ -249,13 +249,13 @@ batch_is_there(struct command *command)
 }
 
 void
-errands_take_reply(struct errands *e, const struct request *r)
+dispatcher_handle_reply(struct dispatcher *e, const struct request *r)
 {
     const struct config *config = e->node->config;
     const struct reply_names names = {config->instance_type, config->region};
     LIST_FOREACH (node, &e->waiting) {
         struct command *command = CONTAINER_OF(node, struct command, link);
-        if (command->id != r->parcel.conn)
+        if (command->id != r->rpc.conn)
             continue;
         reply_format(r, &names, &command->json);
         command_done(command);
@@ -264,9 +264,9 @@ errands_take_reply(struct errands *e, const struct request *r)
 }
 
 static void
-turn_waiting(struct errands *e, uint64_t now_ms)
+tick_waiting(struct dispatcher *e, uint64_t now_ms)
 {
-    bool is_moving = replica_is_handing_over(e->node->replica);
+    bool is_moving = replica_is_transferring(e->node->replica);
     LIST_FOREACH_SAFE (node, &e->waiting) {
         struct command *command = CONTAINER_OF(node, struct command, link);
         enum status st =
@@ -286,16 +286,16 @@ turn_waiting(struct errands *e, uint64_t now_ms)
 
 /* It only looks, and so need not wait for a node that no longer leads, and may be frozen. */
 static void
-ask_again(struct errands *e, struct command *command)
+ask_again(struct dispatcher *e, struct command *command)
 {
     list_remove(&command->link);
-    errands_run(e, command);
+    dispatcher_run(e, command);
 }
 
 /* Whose node is cut off gets no answer any more. A removal does that to the node it is
  * about, before the answer can leave. */
 static void
-turn_forwarded(struct errands *e, uint64_t now_ms)
+tick_forwarded(struct dispatcher *e, uint64_t now_ms)
 {
     struct node *n = e->node;
     LIST_FOREACH_SAFE (node, &e->forwarded) {
@@ -306,12 +306,12 @@ turn_forwarded(struct errands *e, uint64_t now_ms)
         bool is_reached = cluster_peer(n->cluster, command->peer, &info) == ST_OK &&
                           info.is_connected;
         if (command->peer != status.log.leader &&
-            command_place(command) == COMMAND_AT_LEADER_IF_ANY)
+            command_routing(command) == COMMAND_AT_LEADER_IF_ANY)
             ask_again(e, command);
         else if (is_reached)
             (void)is_late(command, now_ms);
         else if (n->is_removed)
-            command_answer_removed(command);
+            command_reply_removed(command);
         else
             command_fail(command, EXIT_NO_LEADER,
                          "the leader, node %llu, is no longer reached: whether it "
@@ -321,11 +321,11 @@ turn_forwarded(struct errands *e, uint64_t now_ms)
 }
 
 void
-errands_turn(struct errands *e, uint64_t now_ms)
+dispatcher_tick(struct dispatcher *e, uint64_t now_ms)
 {
-    turn_held(e, now_ms);
-    turn_waiting(e, now_ms);
-    turn_forwarded(e, now_ms);
+    tick_held(e, now_ms);
+    tick_waiting(e, now_ms);
+    tick_forwarded(e, now_ms);
 }
 
 static void
@@ -338,9 +338,9 @@ fail_all(struct list *commands)
 }
 
 void
-errands_end(struct errands *e)
+dispatcher_end(struct dispatcher *e)
 {
-    fail_all(&e->held);
+    fail_all(&e->deferred);
     fail_all(&e->waiting);
     fail_all(&e->forwarded);
 }

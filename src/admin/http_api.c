@@ -47,7 +47,7 @@ skip(struct slice *s, const char *prefix)
 /* --- Responses --- */
 
 static void
-put_head(struct http_response *r, unsigned status, const char *media_type)
+put_header(struct http_response *r, unsigned status, const char *media_type)
 {
     r->status = status;
     bytes_printf(&r->headers, "Content-Type: %s\r\n", media_type);
@@ -69,14 +69,14 @@ put_head(struct http_response *r, unsigned status, const char *media_type)
 }
 
 /* Always NULL: the exchange is over. */
-static struct inquiry *
-fail(struct http_exchange *x, unsigned status, const char *why)
+static struct admin_request *
+fail(struct http_exchange *x, unsigned status, const char *reason)
 {
     struct json_writer w;
-    put_head(&x->response, status, "application/json");
+    put_header(&x->response, status, "application/json");
     json_write_begin(&w, &x->response.body);
     json_object_begin(&w, NULL);
-    json_put_string(&w, "error", why);
+    json_put_string(&w, "error", reason);
     json_put_u64(&w, "exit",
                  status == 401 || status == 403 ? EXIT_DENIED
                  : status == 503                ? EXIT_NO_LEADER
@@ -86,7 +86,7 @@ fail(struct http_exchange *x, unsigned status, const char *why)
     return NULL;
 }
 
-static struct inquiry *
+static struct admin_request *
 fail_method(struct http_exchange *x, const char *allowed)
 {
     bytes_printf(&x->response.headers, "Allow: %s\r\n", allowed);
@@ -106,7 +106,7 @@ refuse(struct http_exchange *x)
                                : "the request is not HTTP that this node understands");
 }
 
-static struct inquiry *
+static struct admin_request *
 serve_file(struct http_exchange *x, struct slice name)
 {
     const struct embedded_file *file = embedded_files();
@@ -118,7 +118,7 @@ serve_file(struct http_exchange *x, struct slice name)
                     "openapi.json describes the API");
     if (!is(x->request->method, "GET") && !is(x->request->method, "HEAD"))
         return fail_method(x, "GET, HEAD");
-    put_head(&x->response, 200, file->media_type);
+    put_header(&x->response, 200, file->media_type);
     bytes_put_slice(&x->response.body, file->content);
     return NULL;
 }
@@ -145,20 +145,20 @@ read_login(const struct http_request *r, struct access_login *ret_login)
     if (blank == NULL)
         return false;
     struct slice scheme = slice_of(value.data, (size_t)(blank - value.data));
-    struct slice token = head_trim(slice_of(blank, value.size - scheme.size));
-    if (head_is_same_word(scheme, "bearer"))
+    struct slice token = header_trim(slice_of(blank, value.size - scheme.size));
+    if (header_token_equal(scheme, "bearer"))
         return access_login_read(token, ret_login);
     struct bytes pair = {.is_secret = true};
-    bool is_good = head_is_same_word(scheme, "basic") &&
-                   base64_decode(token, &pair) == ST_OK &&
-                   access_login_read(slice_of(pair.data, pair.size), ret_login);
+    bool is_valid = header_token_equal(scheme, "basic") &&
+                    base64_decode(token, &pair) == ST_OK &&
+                    access_login_read(slice_of(pair.data, pair.size), ret_login);
     bytes_fini(&pair);
-    return is_good;
+    return is_valid;
 }
 
 /* To the core, if its key is good. Takes it. */
-static struct inquiry *
-admit(struct http_exchange *x, struct inquiry *q)
+static struct admin_request *
+admit(struct http_exchange *x, struct admin_request *q)
 {
     if (access_log_in(x->keys, &q->login, x->now_ms) != NULL)
         return q;
@@ -166,8 +166,8 @@ admit(struct http_exchange *x, struct inquiry *q)
         x->closes = true;
     } else if (q->text.size <= LIMIT_HTTP_SMALL_BYTES &&
                q->login_tries++ < LOGIN_TRIES) {
-        x->rests = true;
-        x->rest_ms = LOGIN_REST_MS;
+        x->is_delayed = true;
+        x->delay_ms = LOGIN_REST_MS;
         return q;
     } else if (x->keys->may_be_old) {
         (void)fail(x, 503,
@@ -176,14 +176,14 @@ admit(struct http_exchange *x, struct inquiry *q)
     } else {
         (void)fail(x, 401, ACCESS_LOGIN_REFUSAL);
     }
-    parcel_free(&q->parcel);
+    rpc_free(&q->rpc);
     return NULL;
 }
 
 /* --- What is asked --- */
 
 static void
-ask_for_events(struct inquiry *q, int64_t after)
+ask_for_events(struct admin_request *q, int64_t after)
 {
     bytes_clear(&q->text);
     bytes_printf(&q->text, "{\"request\":{\"cmd\":\"%s\",\"after\":%lld}}", q->stream,
@@ -191,18 +191,18 @@ ask_for_events(struct inquiry *q, int64_t after)
 }
 
 static void
-set_name(struct inquiry *q, struct slice name)
+set_name(struct admin_request *q, struct slice name)
 {
     memcpy(q->name, name.data, name.size);
 }
 
 /* False: the response is there. */
 static bool
-read_watch(struct http_exchange *x, struct slice rest, struct inquiry *q)
+read_watch(struct http_exchange *x, struct slice rest, struct admin_request *q)
 {
     struct slice last = http_header(x->request, "last-event-id");
     int64_t after = 0;
-    q->form = INQUIRY_WATCH;
+    q->form = ADMIN_REQUEST_WATCH;
     q->stream = is(rest, "/audit")           ? "audit"
                 : is(rest, "/notifications") ? "notifications"
                                              : OVERVIEW;
@@ -224,7 +224,7 @@ read_watch(struct http_exchange *x, struct slice rest, struct inquiry *q)
 
 /* "queue/list" is the command "queue list". */
 static bool
-read_name(struct slice path, struct inquiry *q)
+read_name(struct slice path, struct admin_request *q)
 {
     static const char letters[] = "abcdefghijklmnopqrstuvwxyz-";
     if (path.size >= sizeof q->name)
@@ -239,11 +239,11 @@ read_name(struct slice path, struct inquiry *q)
 
 /* False: the response is there. */
 static bool
-read_command(struct http_exchange *x, struct slice path, struct inquiry *q)
+read_command(struct http_exchange *x, struct slice path, struct admin_request *q)
 {
     struct slice body = x->request->body;
-    q->form = is(path, "control") ? INQUIRY_LINE : INQUIRY_FIELDS;
-    if (q->form == INQUIRY_FIELDS && !read_name(path, q))
+    q->form = is(path, "control") ? ADMIN_REQUEST_LINE : ADMIN_REQUEST_FIELDS;
+    if (q->form == ADMIN_REQUEST_FIELDS && !read_name(path, q))
         (void)fail(x, 404,
                    "a command is at " API "NOUN/VERB: " API
                    "openapi.json has them all");
@@ -254,7 +254,7 @@ read_command(struct http_exchange *x, struct slice path, struct inquiry *q)
     return x->response.status == 0;
 }
 
-static struct inquiry *
+static struct admin_request *
 ask(struct http_exchange *x)
 {
     const struct http_request *r = x->request;
@@ -267,9 +267,9 @@ ask(struct http_exchange *x)
         return fail(x, 403, "pages of other sites may not use this port");
     bool is_watch = skip(&path, "watch");
     const char *method = is_watch ? "GET" : "POST";
-    struct inquiry *q = mem_calloc(1, sizeof *q);
-    q->parcel = (struct parcel){.kind = PARCEL_INQUIRY, .conn = x->conn};
-    q->answer.is_secret = true;
+    struct admin_request *q = mem_calloc(1, sizeof *q);
+    q->rpc = (struct rpc_msg){.kind = RPC_ADMIN_REQUEST, .conn = x->conn};
+    q->reply.is_secret = true;
     if (!read_login(r, &q->login))
         (void)fail(x, 401, "an access key is wanted, as in: curl --user ID:SECRET");
     else if (!is(r->method, method))
@@ -280,7 +280,7 @@ ask(struct http_exchange *x)
                    "JSON object");
     else if (is_watch ? read_watch(x, path, q) : read_command(x, path, q))
         return admit(x, q);
-    parcel_free(&q->parcel);
+    rpc_free(&q->rpc);
     return NULL;
 }
 
@@ -296,67 +296,67 @@ put_event(struct bytes *out, const char *name, const struct bytes *json)
 
 /* A page of the audit log or the notices; the next one is asked for after it. */
 static void
-put_page(struct http_exchange *x, struct inquiry *q)
+put_page(struct http_exchange *x, struct admin_request *q)
 {
     struct json_object page;
     int64_t after = 0;
     json_object_init(&page);
-    (void)json_parse(&page, slice_of(q->answer.data, q->answer.size));
+    (void)json_parse(&page, slice_of(q->reply.data, q->reply.size));
     const struct json_member *events = json_find(&page, "events");
     const struct json_member *last = json_find(&page, "last");
     const struct json_member *more = json_find(&page, "more");
     if (last != NULL && json_plain_integer(last->value, &after) == ST_OK)
         ask_for_events(q, after);
     if (more != NULL && more->type == JSON_TRUE)
-        x->rest_ms = 0;
+        x->delay_ms = 0;
     if (events == NULL || is(events->value, "[]")) {
         bytes_put_text(&x->response.body, ":\n\n"); /* a sign of life */
     } else {
         bytes_printf(&x->response.body, "id: %lld\n", (long long)after);
-        put_event(&x->response.body, q->stream, &q->answer);
+        put_event(&x->response.body, q->stream, &q->reply);
     }
     json_object_fini(&page);
 }
 
 /* Takes it. */
-static struct inquiry *
-answer(struct http_exchange *x, struct inquiry *q)
+static struct admin_request *
+reply(struct http_exchange *x, struct admin_request *q)
 {
     struct http_response *r = &x->response;
-    bool is_events = q->form == INQUIRY_WATCH && (q->has_more || q->has_begun);
-    bool is_lines = q->form == INQUIRY_LINE && q->status == 200;
+    bool is_events = q->form == ADMIN_REQUEST_WATCH && (q->has_more || q->has_begun);
+    bool is_lines = q->form == ADMIN_REQUEST_LINE && q->status == 200;
     r->body.is_secret = true;
-    x->rests = true;
-    x->rest_ms = is_events ? WATCH_MS : 0;
+    x->is_delayed = true;
+    x->delay_ms = is_events ? WATCH_MS : 0;
     if (!q->has_begun)
-        put_head(r, is_events ? 200 : q->status,
-                 is_events  ? "text/event-stream"
-                 : is_lines ? "application/octet-stream"
-                            : "application/json");
+        put_header(r, is_events ? 200 : q->status,
+                   is_events  ? "text/event-stream"
+                   : is_lines ? "application/octet-stream"
+                              : "application/json");
     if (!is_events) {
-        bytes_put(&r->body, q->answer.data, q->answer.size);
+        bytes_put(&r->body, q->reply.data, q->reply.size);
         bytes_put_text(&r->body, is_lines ? "" : "\n");
         x->is_chunked = is_lines;
     } else if (q->status != 200 || strcmp(q->stream, OVERVIEW) == 0) {
-        put_event(&r->body, q->status == 200 ? OVERVIEW : "failure", &q->answer);
+        put_event(&r->body, q->status == 200 ? OVERVIEW : "failure", &q->reply);
     } else {
         put_page(x, q);
     }
-    bytes_fini(&q->answer);
-    q->answer.is_secret = q->has_begun = true;
+    bytes_fini(&q->reply);
+    q->reply.is_secret = q->has_begun = true;
     q->status = 0;
     if (q->has_more)
         return q;
-    parcel_free(&q->parcel);
+    rpc_free(&q->rpc);
     return NULL;
 }
 
-static struct inquiry *
-step(struct http_exchange *x, struct inquiry *q)
+static struct admin_request *
+step(struct http_exchange *x, struct admin_request *q)
 {
     if (q == NULL)
         return ask(x);
-    return q->status == 0 ? admit(x, q) : answer(x, q);
+    return q->status == 0 ? admit(x, q) : reply(x, q);
 }
 
 static bool
@@ -366,13 +366,14 @@ is_for(const struct http_request *r)
     return true;
 }
 
-const struct http_door *
-admin_door(void)
+const struct http_handler *
+admin_http_handler(void)
 {
-    static const struct http_door door = {.name = "admin",
-                                          .max_body_bytes = LIMIT_CONTROL_LINE_BYTES,
-                                          .is_for = is_for,
-                                          .step = step,
-                                          .refuse = refuse};
-    return &door;
+    static const struct http_handler protocol = {.name = "admin",
+                                                 .max_body_bytes =
+                                                     LIMIT_CONTROL_LINE_BYTES,
+                                                 .is_for = is_for,
+                                                 .step = step,
+                                                 .refuse = refuse};
+    return &protocol;
 }

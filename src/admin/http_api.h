@@ -12,6 +12,6 @@
 
 #include "protocol/http/exchange.h"
 
-const struct http_door *admin_door(void);
+const struct http_handler *admin_http_handler(void);
 
 #endif

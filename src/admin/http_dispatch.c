@@ -18,9 +18,9 @@
 
 #include <string.h>
 
-#define PIECE_BYTES (256u << 10) /* of INQUIRY_LINE, at a time */
+#define CHUNK_BYTES (256u << 10) /* of ADMIN_REQUEST_LINE, at a time */
 
-struct desk {
+struct http_dispatcher {
     struct node *node;
     struct mailbox box;
     struct list visits; /* oldest first */
@@ -34,12 +34,12 @@ enum visit_state {
 
 struct visit {
     struct list_node link;
-    struct desk *desk;
+    struct http_dispatcher *http_dispatcher;
     uint64_t conn; /* 0: its client has left */
     char key[ACCESS_ID_BYTES + 1];
-    enum inquiry_form form;
+    enum admin_request_form form;
     enum visit_state state;
-    struct inquiry *inquiry; /* NULL: it is with the door */
+    struct admin_request *admin_request; /* NULL: it is with the door */
     unsigned status;
     struct bytes out;
     size_t sent_bytes;             /* of out */
@@ -50,8 +50,8 @@ static void
 visit_free(struct visit *v)
 {
     list_remove(&v->link);
-    if (v->inquiry != NULL)
-        parcel_free(&v->inquiry->parcel);
+    if (v->admin_request != NULL)
+        rpc_free(&v->admin_request->rpc);
     control_stream_free(v->stream);
     bytes_fini(&v->out);
     mem_free(v);
@@ -60,13 +60,13 @@ visit_free(struct visit *v)
 /* --- Answers --- */
 
 static void
-give_back(struct desk *d, struct inquiry *q)
+give_back(struct http_dispatcher *d, struct admin_request *q)
 {
     if (d->node->net == NULL) { /* stopping */
-        parcel_free(&q->parcel);
+        rpc_free(&q->rpc);
         return;
     }
-    net_send(d->node->net, &q->parcel);
+    net_send(d->node->net, &q->rpc);
     net_flush(d->node->net);
 }
 
@@ -74,29 +74,29 @@ give_back(struct desk *d, struct inquiry *q)
 static bool
 has_more(const struct visit *v)
 {
-    if (v->form == INQUIRY_WATCH)
+    if (v->form == ADMIN_REQUEST_WATCH)
         return v->status == 200 || v->status == 503;
     return v->state != VISIT_DONE || v->stream != NULL || v->out.size > 0;
 }
 
-static control_piece_cb piece_cb;
+static control_chunk_cb chunk_cb;
 
 /* Sends what there is, if the inquiry is here. The visit may be gone afterwards. */
 static void
 send_next(struct visit *v)
 {
-    struct inquiry *q = v->inquiry;
+    struct admin_request *q = v->admin_request;
     size_t size = v->out.size - v->sent_bytes;
     if (q == NULL || (size == 0 && v->state != VISIT_DONE))
         return;
     if (size == 0 && v->stream != NULL) {
-        control_stream_next(v->stream, piece_cb, v);
+        control_stream_next(v->stream, chunk_cb, v);
         return;
     }
-    if (v->form == INQUIRY_LINE && size > PIECE_BYTES)
-        size = PIECE_BYTES;
+    if (v->form == ADMIN_REQUEST_LINE && size > CHUNK_BYTES)
+        size = CHUNK_BYTES;
     if (size > 0)
-        bytes_put(&q->answer, v->out.data + v->sent_bytes, size);
+        bytes_put(&q->reply, v->out.data + v->sent_bytes, size);
     v->sent_bytes += size;
     if (v->sent_bytes == v->out.size) {
         bytes_fini(&v->out);
@@ -104,18 +104,18 @@ send_next(struct visit *v)
     }
     q->status = v->status;
     q->has_more = has_more(v);
-    v->inquiry = NULL;
-    give_back(v->desk, q);
+    v->admin_request = NULL;
+    give_back(v->http_dispatcher, q);
     if (!has_more(v))
         visit_free(v);
 }
 
 /* One that has failed just ends: its last line is missing. */
 static void
-piece_cb(void *ctx, enum status st, struct bytes *piece)
+chunk_cb(void *ctx, enum status st, struct bytes *chunk)
 {
     struct visit *v = ctx;
-    v->out = *piece;
+    v->out = *chunk;
     if (st != ST_AGAIN) {
         control_stream_free(v->stream);
         v->stream = NULL;
@@ -127,7 +127,7 @@ static bool
 progress_cb(void *ctx, struct slice json)
 {
     struct visit *v = ctx;
-    if (v->conn != 0 && v->form == INQUIRY_LINE && v->out.size == 0) {
+    if (v->conn != 0 && v->form == ADMIN_REQUEST_LINE && v->out.size == 0) {
         command_write_progress(json, &v->out);
         send_next(v);
     }
@@ -167,8 +167,8 @@ done_cb(void *ctx, struct command *command)
     }
     v->state = VISIT_DONE;
     v->out.is_secret = true;
-    if (v->form == INQUIRY_LINE) {
-        command_write_answer(command, &v->out);
+    if (v->form == ADMIN_REQUEST_LINE) {
+        command_write_reply(command, &v->out);
         v->stream = command->stream;
         command->stream = NULL;
     } else {
@@ -184,7 +184,7 @@ done_cb(void *ctx, struct command *command)
 static bool
 is_watch(const struct visit *v)
 {
-    return v->form == INQUIRY_WATCH;
+    return v->form == ADMIN_REQUEST_WATCH;
 }
 
 static bool
@@ -202,10 +202,10 @@ is_running(const struct visit *v)
 
 /* Whether the key may have one more visit of a kind. */
 static bool
-has_room(const struct desk *d,
-         const char *key,
-         bool (*is_kind)(const struct visit *),
-         unsigned most)
+has_capacity(const struct http_dispatcher *d,
+             const char *key,
+             bool (*is_kind)(const struct visit *),
+             unsigned max)
 {
     unsigned all = 0;
     unsigned own = 0;
@@ -214,19 +214,19 @@ has_room(const struct desk *d,
         all += is_kind(v);
         own += is_kind(v) && strcmp(v->key, key) == 0;
     }
-    return own < most && all < LIMIT_ADMIN_SHARES * most;
+    return own < max && all < LIMIT_ADMIN_SHARES * max;
 }
 
 /* The oldest visit that may run, or NULL. */
 static struct visit *
-next_to_run(const struct desk *d)
+next_to_run(const struct http_dispatcher *d)
 {
     const char *running[LIMIT_ADMIN_SHARES * LIMIT_ADMIN_RUNNING];
-    const unsigned most = sizeof running / sizeof running[0];
+    const unsigned max = sizeof running / sizeof running[0];
     unsigned count = 0;
     LIST_FOREACH (node, &d->visits) {
         const struct visit *v = CONTAINER_OF(node, struct visit, link);
-        if (is_running(v) && count < most)
+        if (is_running(v) && count < max)
             running[count++] = v->key;
     }
     LIST_FOREACH (node, &d->visits) {
@@ -236,7 +236,7 @@ next_to_run(const struct desk *d)
             continue;
         for (unsigned i = 0; i < count; i++)
             own += strcmp(running[i], v->key) == 0;
-        if (is_watch(v) || (own < LIMIT_ADMIN_RUNNING && count < most))
+        if (is_watch(v) || (own < LIMIT_ADMIN_RUNNING && count < max))
             return v;
     }
     return NULL;
@@ -245,23 +245,23 @@ next_to_run(const struct desk *d)
 static void
 run(struct visit *v)
 {
-    struct node *n = v->desk->node;
-    const struct inquiry *q = v->inquiry;
+    struct node *n = v->http_dispatcher->node;
+    const struct admin_request *q = v->admin_request;
     struct slice text = slice_of(q->text.data, q->text.size);
     struct command *command = command_new(n, done_cb, v);
     v->state = VISIT_RUNS;
     command->progress_cb = progress_cb;
     command_set_login(command, &q->login);
-    if (v->form == INQUIRY_LINE)
-        errands_begin(control_errands(n->control), command, text);
-    else if (remote_read_fields(command, q->name, text))
-        errands_run(control_errands(n->control), command);
+    if (v->form == ADMIN_REQUEST_LINE)
+        dispatcher_begin(control_dispatcher(n->control), command, text);
+    else if (json_request_read_fields(command, q->name, text))
+        dispatcher_run(control_dispatcher(n->control), command);
 }
 
 /* --- Mail --- */
 
 static struct visit *
-find(const struct desk *d, uint64_t conn)
+find(const struct http_dispatcher *d, uint64_t conn)
 {
     LIST_FOREACH (node, &d->visits)
         if (CONTAINER_OF(node, struct visit, link)->conn == conn)
@@ -270,60 +270,60 @@ find(const struct desk *d, uint64_t conn)
 }
 
 static void
-begin(struct desk *d, struct inquiry *q)
+begin(struct http_dispatcher *d, struct admin_request *q)
 {
-    bool watches = q->form == INQUIRY_WATCH;
-    unsigned most = watches ? LIMIT_ADMIN_WATCHES : LIMIT_ADMIN_REQUESTS;
-    if (!has_room(d, q->login.id, watches ? is_watch : is_request, most)) {
+    bool watches = q->form == ADMIN_REQUEST_WATCH;
+    unsigned max = watches ? LIMIT_ADMIN_WATCHES : LIMIT_ADMIN_REQUESTS;
+    if (!has_capacity(d, q->login.id, watches ? is_watch : is_request, max)) {
         q->status = 429;
-        bytes_printf(&q->answer,
+        bytes_printf(&q->reply,
                      "{\"error\":\"too many %s at once: a node takes %u of one key, "
                      "and %u in all\",\"exit\":%d}",
-                     watches ? "streams" : "requests", most, LIMIT_ADMIN_SHARES * most,
+                     watches ? "streams" : "requests", max, LIMIT_ADMIN_SHARES * max,
                      EXIT_REFUSED);
         give_back(d, q);
         return;
     }
     struct visit *v = mem_alloc(sizeof *v);
-    *v = (struct visit){.desk = d,
-                        .conn = q->parcel.conn,
+    *v = (struct visit){.http_dispatcher = d,
+                        .conn = q->rpc.conn,
                         .form = q->form,
-                        .inquiry = q,
+                        .admin_request = q,
                         .status = 200};
     memcpy(v->key, q->login.id, sizeof v->key);
     list_push_back(&d->visits, &v->link);
 }
 
 static void
-take(struct desk *d, struct parcel *parcel)
+take(struct http_dispatcher *d, struct rpc_msg *rpc)
 {
-    struct visit *v = find(d, parcel->conn);
-    if (parcel->kind == PARCEL_CLOSED) {
-        parcel_free(parcel);
+    struct visit *v = find(d, rpc->conn);
+    if (rpc->kind == RPC_CLOSED) {
+        rpc_free(rpc);
         if (v != NULL && v->state == VISIT_RUNS)
             v->conn = 0;
         else if (v != NULL)
             visit_free(v);
     } else if (v == NULL) {
-        begin(d, CONTAINER_OF(parcel, struct inquiry, parcel));
+        begin(d, CONTAINER_OF(rpc, struct admin_request, rpc));
     } else if (is_watch(v)) {
-        v->inquiry = CONTAINER_OF(parcel, struct inquiry, parcel);
+        v->admin_request = CONTAINER_OF(rpc, struct admin_request, rpc);
         v->state = VISIT_WAITS;
         list_remove(&v->link);
         list_push_back(&d->visits, &v->link);
     } else {
-        v->inquiry = CONTAINER_OF(parcel, struct inquiry, parcel);
+        v->admin_request = CONTAINER_OF(rpc, struct admin_request, rpc);
         send_next(v);
     }
 }
 
 bool
-desk_turn(struct desk *d)
+http_dispatcher_tick(struct http_dispatcher *d)
 {
     for (struct mail *mail = mailbox_take(&d->box); mail != NULL;) {
-        struct parcel *parcel = CONTAINER_OF(mail, struct parcel, mail);
+        struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
         mail = mail->next;
-        take(d, parcel);
+        take(d, rpc);
     }
     struct visit *v = next_to_run(d);
     if (v == NULL)
@@ -333,17 +333,17 @@ desk_turn(struct desk *d)
 }
 
 void
-desk_put(void *desk, struct mail_chain *parcels)
+http_dispatcher_post(void *http_dispatcher, struct mail_list *rpcs)
 {
-    struct desk *d = desk;
-    if (mailbox_put(&d->box, parcels))
-        (void)uv_async_send(&d->node->bell);
+    struct http_dispatcher *d = http_dispatcher;
+    if (mailbox_put(&d->box, rpcs))
+        (void)uv_async_send(&d->node->wakeup);
 }
 
-struct desk *
-desk_new(struct node *n)
+struct http_dispatcher *
+http_dispatcher_new(struct node *n)
 {
-    struct desk *d = mem_calloc(1, sizeof *d);
+    struct http_dispatcher *d = mem_calloc(1, sizeof *d);
     d->node = n;
     mailbox_init(&d->box);
     list_init(&d->visits);
@@ -351,11 +351,11 @@ desk_new(struct node *n)
 }
 
 void
-desk_free(struct desk *d)
+http_dispatcher_free(struct http_dispatcher *d)
 {
     if (d == NULL)
         return;
-    parcel_chain_free(&(struct mail_chain){.first = mailbox_take(&d->box)});
+    rpc_list_free(&(struct mail_list){.first = mailbox_take(&d->box)});
     LIST_FOREACH_SAFE (node, &d->visits) {
         visit_free(CONTAINER_OF(node, struct visit, link));
     }

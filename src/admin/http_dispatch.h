@@ -1,5 +1,5 @@
 /* Desk: where the inquiries of the admin port (http_api.h) become commands. Core thread, but for
- * desk_put().
+ * http_dispatcher_post().
  *
  * It has a mailbox of its own: when a node cannot take its clients' requests, those who want
  * to know why do not wait for them. */
@@ -8,13 +8,14 @@
 
 #include "node/node.h"
 
-struct desk *desk_new(struct node *n) __attribute__((returns_nonnull));
+struct http_dispatcher *http_dispatcher_new(struct node *n)
+    __attribute__((returns_nonnull));
 /* When the network threads have ended, and every command is done. NULL is fine. */
-void desk_free(struct desk *d);
-/* Any thread. Takes inquiries, and the PARCEL_CLOSED of connections that have sent one. desk:
- * a struct desk, as a callback of protocols wants it. */
-void desk_put(void *desk, struct mail_chain *parcels);
+void http_dispatcher_free(struct http_dispatcher *d);
+/* Any thread. Takes inquiries, and the RPC_CLOSED of connections that have sent one. desk:
+ * a struct http_dispatcher, as a callback of protocols wants it. */
+void http_dispatcher_post(void *http_dispatcher, struct mail_list *rpcs);
 /* Once a turn; begins at most one command. True: it did, and the next turn must not wait. */
-bool desk_turn(struct desk *d) MUST_USE;
+bool http_dispatcher_tick(struct http_dispatcher *d) MUST_USE;
 
 #endif

@@ -69,11 +69,12 @@ add_settings(struct command *command, const struct json_member *m)
 {
     struct json_object o;
     json_object_init(&o);
-    bool is_good = m->type == JSON_OBJECT && json_parse(&o, m->value) == JSON_IS_OBJECT;
-    for (size_t i = 0; is_good && i < o.count; i++)
-        is_good = add_value(command, &o.members[i], true);
+    bool is_valid =
+        m->type == JSON_OBJECT && json_parse(&o, m->value) == JSON_IS_OBJECT;
+    for (size_t i = 0; is_valid && i < o.count; i++)
+        is_valid = add_value(command, &o.members[i], true);
     json_object_fini(&o);
-    return is_good;
+    return is_valid;
 }
 
 static bool
@@ -154,27 +155,27 @@ read_fields(struct command *command, const struct json_object *o, bool is_wss)
 }
 
 bool
-remote_read(struct command *command, struct slice request)
+json_request_read(struct command *command, struct slice request)
 {
     struct json_object o;
     json_object_init(&o);
     bool is_known = json_parse(&o, request) == JSON_IS_OBJECT &&
                     add_noun_and_verb(command, json_find(&o, "cmd")) &&
-                    command_place(command) == COMMAND_BY_RIGHT;
+                    command_routing(command) == COMMAND_BY_PERMISSION;
     if (!is_known)
         command_fail_code(command, FAILURE_COMMAND);
-    bool is_good = is_known && read_fields(command, &o, true);
+    bool is_valid = is_known && read_fields(command, &o, true);
     json_object_fini(&o);
-    return is_good;
+    return is_valid;
 }
 
 bool
-remote_read_fields(struct command *command, const char *name, struct slice fields)
+json_request_read_fields(struct command *command, const char *name, struct slice fields)
 {
     const struct json_member cmd = {.value = slice_from_text(name),
                                     .type = JSON_STRING};
     struct json_object o;
-    bool is_good = false;
+    bool is_valid = false;
     json_object_init(&o);
     if (!add_noun_and_verb(command, &cmd) || !command_exists(command))
         command_fail(command, EXIT_NOT_FOUND, "there is no command '%s'", name);
@@ -186,15 +187,15 @@ remote_read_fields(struct command *command, const char *name, struct slice field
         command_fail(command, EXIT_USAGE,
                      "a JSON object is wanted, with each field once");
     else
-        is_good = read_fields(command, &o, false);
+        is_valid = read_fields(command, &o, false);
     json_object_fini(&o);
-    return is_good;
+    return is_valid;
 }
 
 /* --- The answer --- */
 
 unsigned
-remote_code(const struct command *command)
+json_request_code(const struct command *command)
 {
     static const uint16_t codes[] = {
         [EXIT_DONE] = 0,
@@ -211,7 +212,7 @@ remote_code(const struct command *command)
 
 struct asked {
     struct request *request;
-    remote_send_cb *send_cb;
+    json_request_send_cb *send_cb;
 };
 
 /* A refusal has changed nothing. Where that is not known, the connection ends without a
@@ -221,29 +222,30 @@ done_cb(void *ctx, struct command *command)
 {
     struct asked *asked = ctx;
     struct request *r = asked->request;
-    struct admin_remote *remote = &r->admin->remote;
-    struct parcel *parcel = &r->parcel;
-    r->reply.code = (uint16_t)remote_code(command);
+    struct admin_remote *json_request = &r->admin->remote;
+    struct rpc_msg *rpc = &r->rpc;
+    r->reply.code = (uint16_t)json_request_code(command);
     r->reply.shape = REPLY_RESULT;
-    remote->result = blob_copy(command_json(command));
+    json_request->result = blob_copy(command_json(command));
     if (r->reply.code != 0 || command->wants_text)
-        remote->text = blob_copy(slice_of(command->text.data, command->text.size));
+        json_request->text =
+            blob_copy(slice_of(command->text.data, command->text.size));
     if (r->reply.code == FAILURE_UNKNOWN) {
-        parcel = mem_calloc(1, sizeof *parcel);
-        parcel->conn = r->parcel.conn;
-        parcel->origin = r->parcel.origin;
-        parcel->kind = PARCEL_CLOSE;
-        parcel_free(&r->parcel);
+        rpc = mem_calloc(1, sizeof *rpc);
+        rpc->conn = r->rpc.conn;
+        rpc->origin = r->rpc.origin;
+        rpc->kind = RPC_CLOSE;
+        rpc_free(&r->rpc);
     }
-    asked->send_cb(command->node, parcel);
+    asked->send_cb(command->node, rpc);
     mem_free(asked);
 }
 
 bool
-remote_take(struct node *n, struct parcel *parcel, remote_send_cb *send_cb)
+json_request_take(struct node *n, struct rpc_msg *rpc, json_request_send_cb *send_cb)
 {
-    struct request *r = CONTAINER_OF(parcel, struct request, parcel);
-    if (parcel->kind != PARCEL_ADMIN || r->admin->remote.caller == NULL ||
+    struct request *r = CONTAINER_OF(rpc, struct request, rpc);
+    if (rpc->kind != RPC_ADMIN || r->admin->remote.caller == NULL ||
         r->admin->remote.result != NULL)
         return false;
     struct asked *asked = mem_alloc(sizeof *asked);
@@ -252,7 +254,7 @@ remote_take(struct node *n, struct parcel *parcel, remote_send_cb *send_cb)
     command->caller = r->admin->remote.caller;
     command->actor = r->admin->remote.actor;
     command->own_queue = r->admin->remote.queue;
-    if (remote_read(command, blob_slice(r->admin->remote.request)))
-        errands_run(control_errands(n->control), command);
+    if (json_request_read(command, blob_slice(r->admin->remote.request)))
+        dispatcher_run(control_dispatcher(n->control), command);
     return true;
 }

@@ -26,11 +26,11 @@ command_exists(const struct command *command)
     return find(command) != NULL;
 }
 
-enum command_place
-command_place(const struct command *command)
+enum command_routing
+command_routing(const struct command *command)
 {
     const struct command_info *info = find(command);
-    return info == NULL ? COMMAND_HERE : info->place;
+    return info == NULL ? COMMAND_HERE : info->routing;
 }
 
 void
@@ -47,7 +47,7 @@ command_run(struct command *command)
         command_fail(command, EXIT_USAGE, "usage: %s", info->usage);
         return;
     }
-    if (caller_admit(command, info->place == COMMAND_BY_RIGHT))
+    if (caller_admit(command, info->routing == COMMAND_BY_PERMISSION))
         info->run_cb(command);
 }
 
@@ -58,11 +58,11 @@ command_parse_id(const char *text, uint64_t *ret_id)
 }
 
 void
-command_answer_removed(struct command *command)
+command_reply_removed(struct command *command)
 {
     for (const struct command_group *g = command->node->command_groups;
          g->commands != NULL; g++)
-        if (g->answer_removed_cb != NULL && g->answer_removed_cb(command))
+        if (g->reply_removed_cb != NULL && g->reply_removed_cb(command))
             return;
     command_fail(command, EXIT_REFUSED,
                  "the other nodes say that this one, node %llu, is not a member: "

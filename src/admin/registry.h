@@ -6,20 +6,20 @@
 #include "admin/socket.h"
 
 /* Who runs it. */
-enum command_place {
+enum command_routing {
     COMMAND_HERE = 0,
     COMMAND_AT_LEADER = 1,
     COMMAND_AT_LEADER_IF_ANY = 2, /* here when there is none */
     COMMAND_ABOUT_LEADER = 3,     /* at the leader, also while it hands over */
     /* At the leader, and also for administrators over wss: it asks for its caller's
      * rights itself (authz.h). */
-    COMMAND_BY_RIGHT = 4,
+    COMMAND_BY_PERMISSION = 4,
 };
 
 struct command_info {
     const char *noun; /* NULL ends a table */
     const char *verb;
-    enum command_place place;
+    enum command_routing routing;
     size_t min_args; /* after the verb */
     size_t max_args;
     void (*run_cb)(struct command *command);
@@ -36,7 +36,7 @@ struct command_group {
     void (*stop_cb)(struct node *n);
     /* Called for a command that needs the leader after this node has been removed from the
      * cluster. Returns true if the hook has replied to the command. */
-    bool (*answer_removed_cb)(struct command *command);
+    bool (*reply_removed_cb)(struct command *command);
 };
 
 /* Calls the tick hook of every group. Core thread only. */
@@ -45,10 +45,10 @@ void command_groups_tick(struct node *n, uint64_t now_ms);
 void command_groups_stop(struct node *n);
 /* Replies to a command that needs the leader, on a node that has been removed from the
  * cluster and can no longer reach the leader. The command is freed. Core thread only. */
-void command_answer_removed(struct command *command);
+void command_reply_removed(struct command *command);
 
 bool command_exists(const struct command *command);
-enum command_place command_place(const struct command *command);
+enum command_routing command_routing(const struct command *command);
 /* A node's id, 1 to 1000000 (node-id). False: it is none. */
 bool command_parse_id(const char *text, uint64_t *ret_id);
 

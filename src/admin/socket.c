@@ -20,10 +20,10 @@ struct control {
     uv_pipe_t listener;
     struct list clients;
     size_t client_count;
-    struct errands errands;
+    struct dispatcher dispatcher;
 };
 
-struct client {
+struct control_connection {
     struct list_node link;
     struct control *control;
     uv_pipe_t pipe;
@@ -43,41 +43,41 @@ struct client {
     bool is_closed;
 };
 
-struct errands *
-control_errands(struct control *c)
+struct dispatcher *
+control_dispatcher(struct control *c)
 {
-    return &c->errands;
+    return &c->dispatcher;
 }
 
 void
-control_take_parcel(struct control *c, struct parcel *parcel)
+control_handle_rpc(struct control *c, struct rpc_msg *rpc)
 {
-    if (c != NULL && parcel->kind <= PARCEL_REFUSED)
-        errands_take_reply(&c->errands, (struct request *)(void *)parcel);
-    parcel_free(parcel);
+    if (c != NULL && rpc->kind <= RPC_REFUSED)
+        dispatcher_handle_reply(&c->dispatcher, (struct request *)(void *)rpc);
+    rpc_free(rpc);
 }
 
 void
-control_ask_leader(struct node *n,
-                   const char *line,
-                   void (*done_cb)(void *ctx, struct command *command),
-                   void *done_ctx)
+control_request_leader(struct node *n,
+                       const char *line,
+                       void (*done_cb)(void *ctx, struct command *command),
+                       void *done_ctx)
 {
-    errands_begin(&n->control->errands, command_new(n, done_cb, done_ctx),
-                  slice_from_text(line));
+    dispatcher_begin(&n->control->dispatcher, command_new(n, done_cb, done_ctx),
+                     slice_from_text(line));
 }
 
 enum status
 control_frame(struct control *c, uint64_t peer, uint8_t kind, struct slice body)
 {
     return c == NULL ? ST_OK /* not yet open */
-                     : errands_frame(&c->errands, peer, kind, body);
+                     : dispatcher_frame(&c->dispatcher, peer, kind, body);
 }
 
 /* --- clients of the socket --- */
 
 static void
-client_free_when_done(struct client *client)
+client_free_when_done(struct control_connection *client)
 {
     if (!client->is_closed || client->is_busy)
         return;
@@ -90,13 +90,13 @@ client_free_when_done(struct client *client)
 static void
 client_closed_cb(uv_handle_t *handle)
 {
-    struct client *client = handle->data;
+    struct control_connection *client = handle->data;
     client->is_closed = true;
     client_free_when_done(client);
 }
 
 static void
-client_close(struct client *client)
+client_close(struct control_connection *client)
 {
     if (client->is_closing)
         return;
@@ -108,12 +108,12 @@ client_close(struct client *client)
     uv_close((uv_handle_t *)&client->pipe, client_closed_cb);
 }
 
-static void try_next(struct client *client);
+static void try_next(struct control_connection *client);
 static void written_cb(uv_write_t *write, int status);
 
 /* Writes line, which it takes, as soon as it can. */
 static void
-client_write(struct client *client, struct bytes *line)
+client_write(struct control_connection *client, struct bytes *line)
 {
     if (client->is_writing) {
         client->next.is_secret = true;
@@ -133,15 +133,15 @@ client_write(struct client *client, struct bytes *line)
 }
 
 static void
-piece_cb(void *ctx, enum status st, struct bytes *piece)
+chunk_cb(void *ctx, enum status st, struct bytes *chunk)
 {
-    struct client *client = ctx;
+    struct control_connection *client = ctx;
     if (st != ST_AGAIN) {
         control_stream_free(client->stream);
         client->stream = NULL;
     }
-    if (piece->size > 0)
-        client_write(client, piece);
+    if (chunk->size > 0)
+        client_write(client, chunk);
     else
         client_close(client);
 }
@@ -149,7 +149,7 @@ piece_cb(void *ctx, enum status st, struct bytes *piece)
 static void
 written_cb(uv_write_t *write, int status)
 {
-    struct client *client = write->data;
+    struct control_connection *client = write->data;
     client->is_writing = false;
     client->sent_bytes += client->reply.size;
     client->moved_ms = 0;
@@ -161,7 +161,7 @@ written_cb(uv_write_t *write, int status)
         client->next = (struct bytes){0};
         client_write(client, &next);
     } else if (client->stream != NULL && !client->is_busy) {
-        control_stream_next(client->stream, piece_cb, client);
+        control_stream_next(client->stream, chunk_cb, client);
     } else {
         try_next(client);
     }
@@ -171,7 +171,7 @@ written_cb(uv_write_t *write, int status)
 static bool
 client_progress_cb(void *ctx, struct slice json)
 {
-    struct client *client = ctx;
+    struct control_connection *client = ctx;
     struct bytes line = {0};
     if (client->is_closing || client->is_writing)
         return !client->is_closing; /* a client that does not read needs none */
@@ -183,33 +183,33 @@ client_progress_cb(void *ctx, struct slice json)
 static void
 client_done_cb(void *ctx, struct command *command)
 {
-    struct client *client = ctx;
+    struct control_connection *client = ctx;
     struct bytes line = {.is_secret = true}; /* new logins are shown this once */
     client->is_busy = false;
     if (client->is_closing) {
         client_free_when_done(client);
         return;
     }
-    command_write_answer(command, &line);
+    command_write_reply(command, &line);
     client->stream = command->stream;
     command->stream = NULL;
     client_write(client, &line);
 }
 
 static void
-run_line(struct client *client, struct slice line)
+run_line(struct control_connection *client, struct slice line)
 {
     struct control *c = client->control;
     struct command *command = command_new(c->node, client_done_cb, client);
     command->actor = client->actor;
     command->progress_cb = client_progress_cb;
     client->is_busy = true;
-    errands_begin(&c->errands, command, line);
+    dispatcher_begin(&c->dispatcher, command, line);
 }
 
 /* The next whole line, once the reply to the one before is written. */
 static void
-try_next(struct client *client)
+try_next(struct control_connection *client)
 {
     struct bytes *line = &client->line;
     if (client->is_closing || client->is_busy || client->is_writing ||
@@ -230,7 +230,7 @@ try_next(struct client *client)
 static void
 alloc_cb(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 {
-    struct client *client = handle->data;
+    struct control_connection *client = handle->data;
     (void)suggested;
     *buf = uv_buf_init(client->buffer, sizeof client->buffer);
 }
@@ -238,7 +238,7 @@ alloc_cb(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 static void
 read_cb(uv_stream_t *stream, ssize_t size, const uv_buf_t *buf)
 {
-    struct client *client = stream->data;
+    struct control_connection *client = stream->data;
     if (size < 0) {
         client_close(client);
         return;
@@ -273,7 +273,7 @@ put_user(struct bytes *out, uid_t uid)
 
 /* "root@node2": the kernel says who has connected. */
 static bool
-identify(struct client *client)
+identify(struct control_connection *client)
 {
     struct ucred peer;
     socklen_t size = sizeof peer;
@@ -296,7 +296,7 @@ accept_cb(uv_stream_t *listener, int status)
     struct control *c = listener->data;
     if (status != 0)
         return;
-    struct client *client = mem_calloc(1, sizeof *client);
+    struct control_connection *client = mem_calloc(1, sizeof *client);
     client->control = c;
     (void)uv_pipe_init(&c->node->loop, &client->pipe, 0);
     client->pipe.data = client;
@@ -318,7 +318,7 @@ control_open(struct node *n, struct control **ret_control)
     const char *path = n->config->control_socket;
     c->node = n;
     list_init(&c->clients);
-    errands_init(&c->errands, n);
+    dispatcher_init(&c->dispatcher, n);
     (void)uv_pipe_init(&n->loop, &c->listener, 0);
     c->listener.data = c;
     (void)unlink(path); /* the data directory's lock says that nobody else has it */
@@ -349,9 +349,9 @@ void
 control_close(struct control *c)
 {
     command_groups_stop(c->node);
-    errands_end(&c->errands);
+    dispatcher_end(&c->dispatcher);
     LIST_FOREACH_SAFE (node, &c->clients) {
-        client_close(CONTAINER_OF(node, struct client, link));
+        client_close(CONTAINER_OF(node, struct control_connection, link));
     }
     (void)unlink(c->node->config->control_socket);
     c->node->control = NULL;
@@ -359,7 +359,7 @@ control_close(struct control *c)
 }
 
 static bool
-is_stuck(struct client *client, uint64_t now_ms)
+is_stuck(struct control_connection *client, uint64_t now_ms)
 {
     size_t waiting = uv_stream_get_write_queue_size((uv_stream_t *)&client->pipe);
     if (!client->is_writing || waiting != client->waiting_bytes ||
@@ -376,13 +376,14 @@ is_stuck(struct client *client, uint64_t now_ms)
 }
 
 void
-control_turn(struct control *c, uint64_t now_ms)
+control_tick(struct control *c, uint64_t now_ms)
 {
     LIST_FOREACH_SAFE (node, &c->clients) {
-        struct client *client = CONTAINER_OF(node, struct client, link);
+        struct control_connection *client =
+            CONTAINER_OF(node, struct control_connection, link);
         if (client->stream != NULL && is_stuck(client, now_ms))
             client_close(client);
     }
     command_groups_tick(c->node, now_ms);
-    errands_turn(&c->errands, now_ms);
+    dispatcher_tick(&c->dispatcher, now_ms);
 }

@@ -49,7 +49,7 @@ struct command {
     const struct access_key *caller;
     const char *own_queue;
     struct command_login *login; /* owned, and caller points into it; or NULL */
-    uint8_t queue_rights;        /* command_find() asks for one of these; 0: none */
+    uint8_t queue_permissions;   /* command_find() asks for one of these; 0: none */
     bool wants_text;             /* a caller gets the JSON alone, unless it asks */
     struct bytes json;
     struct bytes text;
@@ -72,7 +72,7 @@ struct command {
 enum status control_open(struct node *n, struct control **ret_control) MUST_USE;
 void control_close(struct control *c); /* the loop must run once more */
 /* Commands that wait; once a turn. */
-void control_turn(struct control *c, uint64_t now_ms);
+void control_tick(struct control *c, uint64_t now_ms);
 /* A frame of another node's control. */
 enum status control_frame(struct control *c,
                           uint64_t peer,
@@ -80,7 +80,7 @@ enum status control_frame(struct control *c,
                           struct slice body) MUST_USE;
 
 /* The broker's reply to a request of number CONTROL_CONN and above; takes it. */
-void control_take_parcel(struct control *c, struct parcel *parcel);
+void control_handle_rpc(struct control *c, struct rpc_msg *rpc);
 
 /* For src/admin/commands */
 void command_done(struct command *command);
@@ -92,16 +92,16 @@ void command_refuse(struct command *command, unsigned code, const char *format, 
     PRINTF_LIKE(3, 4);
 /* Asks the leader, this node or another: done_cb gets what it answered, by the
  * deadline. line: {"argv":[...]}. */
-void control_ask_leader(struct node *n,
-                        const char *line,
-                        void (*done_cb)(void *ctx, struct command *command),
-                        void *done_ctx);
+void control_request_leader(struct node *n,
+                            const char *line,
+                            void (*done_cb)(void *ctx, struct command *command),
+                            void *done_ctx);
 /* The same of that other node, for a command of COMMAND_HERE. */
-void control_ask_peer(struct node *n,
-                      uint64_t peer,
-                      const char *line,
-                      void (*done_cb)(void *ctx, struct command *command),
-                      void *done_ctx);
+void control_request_peer(struct node *n,
+                          uint64_t peer,
+                          const char *line,
+                          void (*done_cb)(void *ctx, struct command *command),
+                          void *done_ctx);
 /* For one that was prepared on another thread: does this node still lead, and stay so?
  * False: leadership moves, and the command will begin anew where it is then. True: what
  * the broker decides next is done in the name of its actor. */

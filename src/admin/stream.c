@@ -11,9 +11,9 @@ struct control_stream {
     uv_loop_t *loop;
     struct control_stream_source source;
     uv_work_t work;
-    control_piece_cb *piece_cb;
+    control_chunk_cb *chunk_cb;
     void *ctx;
-    struct bytes piece;
+    struct bytes chunk;
     enum status filled; /* by the pool's thread */
     uint64_t made_bytes;
     bool is_working;
@@ -38,7 +38,7 @@ control_stream_free(struct control_stream *s)
     if (s->is_working)
         return;
     s->source.free_cb(s->source.ctx);
-    bytes_fini(&s->piece);
+    bytes_fini(&s->chunk);
     mem_free(s);
 }
 
@@ -52,7 +52,7 @@ static void
 work_cb(uv_work_t *work)
 {
     struct control_stream *s = work->data;
-    s->filled = s->source.fill_cb(s->source.ctx, &s->piece);
+    s->filled = s->source.fill_cb(s->source.ctx, &s->chunk);
 }
 
 static void
@@ -65,27 +65,27 @@ worked_cb(uv_work_t *work, int cancelled)
         return;
     }
     if (s->source.amend_cb != NULL)
-        s->source.amend_cb(s->source.ctx, &s->piece);
-    struct bytes piece = s->piece;
+        s->source.amend_cb(s->source.ctx, &s->chunk);
+    struct bytes chunk = s->chunk;
     enum status st = ST_AGAIN;
-    s->piece = (struct bytes){0};
-    s->made_bytes += piece.size;
+    s->chunk = (struct bytes){0};
+    s->made_bytes += chunk.size;
     if (cancelled != 0 || s->filled != ST_OK ||
-        (piece.size == 0 && s->made_bytes != s->source.total_bytes)) {
+        (chunk.size == 0 && s->made_bytes != s->source.total_bytes)) {
         st = ST_IO;
-        bytes_fini(&piece);
-    } else if (piece.size == 0) {
+        bytes_fini(&chunk);
+    } else if (chunk.size == 0) {
         st = ST_OK;
-        bytes_put_text(&piece, LAST_LINE);
+        bytes_put_text(&chunk, LAST_LINE);
     }
-    s->piece_cb(s->ctx, st, &piece);
+    s->chunk_cb(s->ctx, st, &chunk);
 }
 
 void
-control_stream_next(struct control_stream *s, control_piece_cb *piece_cb, void *ctx)
+control_stream_next(struct control_stream *s, control_chunk_cb *chunk_cb, void *ctx)
 {
     assert(!s->is_working && !s->is_freed);
-    s->piece_cb = piece_cb;
+    s->chunk_cb = chunk_cb;
     s->ctx = ctx;
     s->work.data = s;
     s->is_working = true;

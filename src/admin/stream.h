@@ -19,20 +19,20 @@ struct control_stream_source {
     void (*free_cb)(void *ctx); /* once, on the loop's thread */
     void *ctx;
     /* After each fill, on the loop's thread: may change the bytes. Or NULL. */
-    void (*amend_cb)(void *ctx, struct bytes *piece);
+    void (*amend_cb)(void *ctx, struct bytes *chunk);
 };
 
 /* Takes the piece. ST_AGAIN: more will follow. ST_OK: it is the last one, the line that says
  * that the stream was whole. Else the stream has failed, and the piece is empty. */
-typedef void control_piece_cb(void *ctx, enum status st, struct bytes *piece);
+typedef void control_chunk_cb(void *ctx, enum status st, struct bytes *chunk);
 
 struct control_stream *control_stream_new(uv_loop_t *loop,
                                           const struct control_stream_source *source);
-/* At any time: piece_cb is not called any more. NULL is fine. */
+/* At any time: chunk_cb is not called any more. NULL is fine. */
 void control_stream_free(struct control_stream *s);
 uint64_t control_stream_bytes(const struct control_stream *s);
-/* Makes the next piece. piece_cb is called once, later, and may free the stream. */
+/* Makes the next piece. chunk_cb is called once, later, and may free the stream. */
 void
-control_stream_next(struct control_stream *s, control_piece_cb *piece_cb, void *ctx);
+control_stream_next(struct control_stream *s, control_chunk_cb *chunk_cb, void *ctx);
 
 #endif

@@ -10,7 +10,7 @@
 #define WANTED_MS          10000
 
 bool
-check_file(struct keeper *k, const struct listed_segment *listed)
+check_file(struct archive_store *k, const struct listed_segment *listed)
 {
     uint32_t crc = 0;
     for (uint32_t at = 0; at < listed->size_bytes;) {
@@ -26,25 +26,25 @@ check_file(struct keeper *k, const struct listed_segment *listed)
 }
 
 bool
-check_segment(struct keeper *k,
-              struct kept_segment *s,
+check_segment(struct archive_store *k,
+              struct stored_segment *s,
               const struct listed_segment *listed)
 {
-    if (s->sure_from > listed->size_bytes)
+    if (s->verified_from > listed->size_bytes)
         return false; /* the next listing will cover what is in doubt */
     segment_measure(k, s);
     bool is_short = s->file_bytes < s->end;
     if (!is_short && check_file(k, listed)) {
-        if (s->state != SEGMENT_WHOLE)
+        if (s->state != SEGMENT_INTACT)
             write_sync_soon(k, s);
         if (k->view.is_current && s->file_bytes > s->end)
-            segment_cut(k, s, s->end);
-        s->sure_from = 0;
-        segment_enter(k, s, SEGMENT_WHOLE);
+            segment_truncate(k, s, s->end);
+        s->verified_from = 0;
+        segment_enter(k, s, SEGMENT_INTACT);
         return true;
     }
     if (s->state < SEGMENT_MISSING) {
-        s->sure_from = is_short ? s->end : listed->size_bytes;
+        s->verified_from = is_short ? s->end : listed->size_bytes;
         k->status.damaged_total++;
         segment_event(k, s, "archive.damaged", "it is fetched from another node");
         segment_enter(k, s, SEGMENT_MISSING);
@@ -54,11 +54,14 @@ check_segment(struct keeper *k,
 
 /* K1. */
 static bool
-may_read(struct keeper *k, struct kept_segment *s, const struct archive_read *read)
+may_read(struct archive_store *k,
+         struct stored_segment *s,
+         const struct archive_read *read)
 {
-    if (read->is_suspect && s->state < SEGMENT_MISSING && s->sure_from <= read->offset)
-        segment_doubt(k, s, read->offset + read->size_bytes);
-    if (read->offset >= s->sure_from && !read->is_suspect)
+    if (read->is_suspect && s->state < SEGMENT_MISSING &&
+        s->verified_from <= read->offset)
+        segment_mark_suspect(k, s, read->offset + read->size_bytes);
+    if (read->offset >= s->verified_from && !read->is_suspect)
         return true;
     if (s->state < SEGMENT_MISSING)
         return check_segment(k, s, &s->listed);
@@ -69,10 +72,10 @@ may_read(struct keeper *k, struct kept_segment *s, const struct archive_read *re
 }
 
 struct blob *
-check_and_read(struct keeper *k, const struct archive_read *read)
+check_and_read(struct archive_store *k, const struct archive_read *read)
 {
     struct segment_name name = {read->topic, read->segment};
-    struct kept_segment *s = segment_find(k, name);
+    struct stored_segment *s = segment_find(k, name);
     if (s == NULL || read->size_bytes == 0 ||
         (uint64_t)read->offset + read->size_bytes > s->end)
         return NULL;
@@ -82,16 +85,16 @@ check_and_read(struct keeper *k, const struct archive_read *read)
                                        read->size_bytes, bytes->data) == ST_OK)
         return bytes;
     blob_put(bytes);
-    segment_doubt(k, s, read->offset + read->size_bytes);
+    segment_mark_suspect(k, s, read->offset + read->size_bytes);
     return NULL;
 }
 
 static void
-scrub(struct keeper *k)
+scrub(struct archive_store *k)
 {
-    struct kept_segment *last = k->is_scrubbing ? segment_from(k, k->scrubbed) : NULL;
-    struct kept_segment *s = segment_of(last != NULL ? tree_prev(&last->in_segments)
-                                                     : tree_last(&k->segments));
+    struct stored_segment *last = k->is_scrubbing ? segment_from(k, k->scrubbed) : NULL;
+    struct stored_segment *s = segment_of(last != NULL ? tree_prev(&last->in_segments)
+                                                       : tree_last(&k->segments));
     k->is_scrubbing = s != NULL;
     if (s == NULL) {
         k->scrub_at_ms = k->now_ms + SCRUB_PAUSE_MS;
@@ -100,22 +103,22 @@ scrub(struct keeper *k)
     k->scrubbed = s->listed.name;
     k->scrub_at_ms =
         k->now_ms + SCRUB_FILE_MS + s->listed.size_bytes / SCRUB_BYTES_PER_MS;
-    if (s->state == SEGMENT_WHOLE)
+    if (s->state == SEGMENT_INTACT)
         (void)check_segment(k, s, &s->listed);
 }
 
 uint64_t
-check_step(struct keeper *k)
+check_step(struct archive_store *k)
 {
     LIST_FOREACH (node, &k->suspects) {
-        struct kept_segment *s = CONTAINER_OF(node, struct kept_segment, in_work);
-        if (s->sure_from <= s->listed.size_bytes) {
+        struct stored_segment *s = CONTAINER_OF(node, struct stored_segment, in_work);
+        if (s->verified_from <= s->listed.size_bytes) {
             (void)check_segment(k, s, &s->listed);
             return k->now_ms;
         }
     }
     if (!k->view.is_current)
-        return KEEPER_NEVER;
+        return STORE_NEVER;
     if (k->now_ms < k->scrub_at_ms)
         return k->scrub_at_ms;
     scrub(k);

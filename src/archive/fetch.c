@@ -10,50 +10,50 @@
 #include "archive/internal.h"
 #include "base/crc32c.h"
 
-#define ANSWER_MS     1000
+#define REPLY_MS      1000
 #define ASKS          3       /* without an answer; then the next peer */
 #define SILENT_MS     60000   /* for so long the silent one is then asked last */
-#define PIECE_MS      3       /* between two pieces that nobody waits for */
+#define CHUNK_MS      3       /* between two pieces that nobody waits for */
 #define ROUND_MS      1000    /* between two rounds through what is missing */
 #define LOST_ROUND_MS 10000   /* when all of that is lost */
 #define LOST_MS       2000    /* a peer may lack it because one of the two lags */
-#define MERGE_MOST_MS 3600000 /* the pause between two merges doubles up to this */
+#define MERGE_MAX_MS  3600000 /* the pause between two merges doubles up to this */
 
-_Static_assert(ARCHIVE_PIECE_BYTES <= KEEPER_BUFFER_BYTES, "a piece is read at once");
+_Static_assert(ARCHIVE_CHUNK_BYTES <= STORE_BUFFER_BYTES, "a piece is read at once");
 
 static void
-send_frame(struct keeper *k, uint64_t peer, const struct archive_frame *frame)
+send_frame(struct archive_store *k, uint64_t peer, const struct archive_frame *frame)
 {
     struct archive_job *job = archive_job_new(ARCHIVE_SEND);
     job->peer = peer;
     job->bytes = archive_frame_encode(frame);
-    k->callbacks.give_cb(k->callbacks.ctx, job);
+    k->callbacks.return_cb(k->callbacks.ctx, job);
 }
 
 /* --- giving --- */
 
 static bool
-can_give(struct keeper *k, const struct archive_frame *want)
+can_give(struct archive_store *k, const struct archive_frame *want)
 {
-    struct kept_segment *s = segment_find(k, want->segment.name);
+    struct stored_segment *s = segment_find(k, want->segment.name);
     if (s == NULL || s->file_bytes < want->segment.size_bytes)
         return false;
     if (want->offset > 0 || check_file(k, &want->segment))
         return true;
     if (s->end >= want->segment.size_bytes)
-        segment_doubt(k, s, want->segment.size_bytes);
+        segment_mark_suspect(k, s, want->segment.size_bytes);
     return false;
 }
 
 /* Into the keeper's buffer. */
 static bool
-read_piece(struct keeper *k, const struct archive_frame *want, uint32_t size)
+read_chunk(struct archive_store *k, const struct archive_frame *want, uint32_t size)
 {
     if (want->type == ARCHIVE_FRAME_WANT)
         return can_give(k, want) &&
                k->files.read(k->files.ctx, want->segment.name, want->offset, size,
                              k->buffer) == ST_OK;
-    const struct kept_segment *s = segment_find(k, want->segment.name);
+    const struct stored_segment *s = segment_find(k, want->segment.name);
     if (s == NULL || s->file_bytes == 0)
         return false;
     merge_read(k, s, want->offset, size, k->buffer);
@@ -61,16 +61,16 @@ read_piece(struct keeper *k, const struct archive_frame *want, uint32_t size)
 }
 
 static void
-answer(struct keeper *k, uint64_t peer, const struct archive_frame *want)
+reply(struct archive_store *k, uint64_t peer, const struct archive_frame *want)
 {
     struct archive_frame reply = *want;
     uint32_t size = want->segment.size_bytes - want->offset;
-    if (size > ARCHIVE_PIECE_BYTES)
-        size = ARCHIVE_PIECE_BYTES;
+    if (size > ARCHIVE_CHUNK_BYTES)
+        size = ARCHIVE_CHUNK_BYTES;
     reply.type = ARCHIVE_FRAME_NONE;
-    if (read_piece(k, want, size)) {
-        reply.type = ARCHIVE_FRAME_PIECE;
-        reply.piece = slice_of(k->buffer, size);
+    if (read_chunk(k, want, size)) {
+        reply.type = ARCHIVE_FRAME_CHUNK;
+        reply.chunk = slice_of(k->buffer, size);
     }
     send_frame(k, peer, &reply);
 }
@@ -78,7 +78,7 @@ answer(struct keeper *k, uint64_t peer, const struct archive_frame *want)
 /* --- fetching --- */
 
 void
-fetch_stop(struct keeper *k, const struct kept_segment *s)
+fetch_stop(struct archive_store *k, const struct stored_segment *s)
 {
     if (k->fetch.segment != s)
         return;
@@ -87,7 +87,7 @@ fetch_stop(struct keeper *k, const struct kept_segment *s)
 }
 
 void
-fetch_later(struct keeper *k, struct kept_segment *s)
+fetch_later(struct archive_store *k, struct stored_segment *s)
 {
     if (s->state != SEGMENT_LOST)
         segment_enter(k, s, SEGMENT_MISSING);
@@ -99,9 +99,9 @@ fetch_later(struct keeper *k, struct kept_segment *s)
 
 /* No peer is left to ask. What is owed is not lost: the log has it. */
 static void
-give_up(struct keeper *k)
+give_up(struct archive_store *k)
 {
-    struct kept_segment *s = k->fetch.segment;
+    struct stored_segment *s = k->fetch.segment;
     if (k->fetch.may_exist || s->is_owed) {
         s->refused_ms = 0;
     } else if (s->refused_ms == 0) {
@@ -117,16 +117,16 @@ give_up(struct keeper *k)
 
 /* It moves whole files, so it is tried ever more seldom; but always before a segment is lost. */
 static bool
-begin_merging(struct keeper *k)
+begin_merging(struct archive_store *k)
 {
     struct fetch *f = &k->fetch;
-    struct kept_segment *s = f->segment;
+    struct stored_segment *s = f->segment;
     bool is_last_chance = !f->may_exist && !s->is_owed && s->state != SEGMENT_LOST;
     if (f->is_merging ||
         (k->now_ms < s->merged_ms + s->merge_pause_ms && !is_last_chance))
         return false;
     s->merged_ms = k->now_ms;
-    if (s->merge_pause_ms < MERGE_MOST_MS / 2)
+    if (s->merge_pause_ms < MERGE_MAX_MS / 2)
         s->merge_pause_ms = 2 * s->merge_pause_ms + ROUND_MS;
     f->is_merging = true;
     f->peers_left = f->view.peer_count;
@@ -134,25 +134,25 @@ begin_merging(struct keeper *k)
 }
 
 static void
-next_peer(struct keeper *k, bool may_exist)
+next_peer(struct archive_store *k, bool may_exist)
 {
     struct fetch *f = &k->fetch;
     f->may_exist = f->may_exist || may_exist;
-    f->offset = f->asks = 0;
-    f->ask_at_ms = k->now_ms;
+    f->offset = f->requests = 0;
+    f->request_at_ms = k->now_ms;
     bytes_clear(&f->copy);
     if (--f->peers_left == 0 && !begin_merging(k))
         give_up(k);
 }
 
 static enum status
-store_piece(struct keeper *k, struct slice piece)
+store_chunk(struct archive_store *k, struct slice chunk)
 {
     struct fetch *f = &k->fetch;
     uint64_t *total_bytes = &k->status.fetched_bytes_total;
     if (!f->is_merging && !f->had_file)
-        return write_bytes(k, f->segment, f->offset, piece, total_bytes);
-    bytes_put_slice(&f->copy, piece);
+        return write_bytes(k, f->segment, f->offset, chunk, total_bytes);
+    bytes_put_slice(&f->copy, chunk);
     if (f->copy.size < f->listed.size_bytes)
         return ST_OK;
     if (f->is_merging)
@@ -164,19 +164,19 @@ store_piece(struct keeper *k, struct slice piece)
 }
 
 static void
-take_piece(struct keeper *k, struct slice piece)
+take_chunk(struct archive_store *k, struct slice chunk)
 {
     struct fetch *f = &k->fetch;
-    struct kept_segment *s = f->segment;
-    uint32_t end = f->offset + (uint32_t)piece.size;
-    segment_doubt(k, s, end); /* K1: a peer's bytes count when all are checked */
-    if (store_piece(k, piece) != ST_OK) {
+    struct stored_segment *s = f->segment;
+    uint32_t end = f->offset + (uint32_t)chunk.size;
+    segment_mark_suspect(k, s, end); /* K1: a peer's bytes count when all are checked */
+    if (store_chunk(k, chunk) != ST_OK) {
         fetch_later(k, s);
         return;
     }
     f->offset = end;
-    f->asks = 0;
-    f->ask_at_ms = k->now_ms + (k->now_ms < s->wanted_until_ms ? 0 : PIECE_MS);
+    f->requests = 0;
+    f->request_at_ms = k->now_ms + (k->now_ms < s->wanted_until_ms ? 0 : CHUNK_MS);
     if (end < f->listed.size_bytes)
         return;
     if (check_segment(k, s, &f->listed))
@@ -195,15 +195,15 @@ is_awaited(const struct fetch *f, uint64_t peer, const struct archive_frame *fra
 }
 
 void
-fetch_receive(struct keeper *k, uint64_t peer, struct slice body)
+fetch_receive(struct archive_store *k, uint64_t peer, struct slice body)
 {
     struct archive_frame frame;
     if (archive_frame_decode(body, &frame) != ST_OK)
         return;
     if (frame.type == ARCHIVE_FRAME_WANT || frame.type == ARCHIVE_FRAME_WANT_ANY)
-        answer(k, peer, &frame);
-    else if (frame.type == ARCHIVE_FRAME_PIECE && is_awaited(&k->fetch, peer, &frame))
-        take_piece(k, frame.piece);
+        reply(k, peer, &frame);
+    else if (frame.type == ARCHIVE_FRAME_CHUNK && is_awaited(&k->fetch, peer, &frame))
+        take_chunk(k, frame.chunk);
     else if (frame.type == ARCHIVE_FRAME_NONE && is_awaited(&k->fetch, peer, &frame))
         next_peer(k, false);
 }
@@ -219,11 +219,12 @@ ask_last(struct archive_view *view, uint64_t peer)
 }
 
 static void
-begin(struct keeper *k, struct kept_segment *s)
+begin(struct archive_store *k, struct stored_segment *s)
 {
     uint64_t needed_bytes = s->end > s->file_bytes ? s->end - s->file_bytes : 0;
-    bool may_take_room = k->now_ms < s->wanted_until_ms || room_has(k, needed_bytes);
-    if (s->sure_from > s->listed.size_bytes || !may_take_room) {
+    bool may_take_space =
+        k->now_ms < s->wanted_until_ms || space_is_available(k, needed_bytes);
+    if (s->verified_from > s->listed.size_bytes || !may_take_space) {
         fetch_later(k, s);
         return;
     }
@@ -242,12 +243,12 @@ begin(struct keeper *k, struct kept_segment *s)
 }
 
 static uint64_t
-ask(struct keeper *k)
+ask(struct archive_store *k)
 {
     struct fetch *f = &k->fetch;
-    if (k->now_ms < f->ask_at_ms)
-        return f->ask_at_ms;
-    if (f->asks++ == ASKS) {
+    if (k->now_ms < f->request_at_ms)
+        return f->request_at_ms;
+    if (f->requests++ == ASKS) {
         k->silent_peer = f->view.peers[f->peers_left - 1];
         k->silent_until_ms = k->now_ms + SILENT_MS;
         next_peer(k, true);
@@ -258,18 +259,18 @@ ask(struct keeper *k)
                                        .segment = f->listed,
                                        .offset = f->offset};
     send_frame(k, f->view.peers[f->peers_left - 1], &want);
-    f->ask_at_ms = k->now_ms + ANSWER_MS;
-    return f->ask_at_ms;
+    f->request_at_ms = k->now_ms + REPLY_MS;
+    return f->request_at_ms;
 }
 
 uint64_t
-fetch_step(struct keeper *k)
+fetch_step(struct archive_store *k)
 {
     if (k->fetch.segment != NULL)
         return ask(k);
     if (!k->view.is_current ||
         k->counts[SEGMENT_MISSING] + k->counts[SEGMENT_LOST] == 0)
-        return KEEPER_NEVER;
+        return STORE_NEVER;
     if (list_is_empty(&k->to_fetch)) {
         struct list_node *node;
         uint64_t at_ms =
@@ -279,6 +280,6 @@ fetch_step(struct keeper *k)
         while ((node = list_pop_front(&k->tried)) != NULL)
             list_push_back(&k->to_fetch, node);
     }
-    begin(k, CONTAINER_OF(list_first(&k->to_fetch), struct kept_segment, in_work));
+    begin(k, CONTAINER_OF(list_first(&k->to_fetch), struct stored_segment, in_work));
     return k->now_ms;
 }

@@ -27,7 +27,7 @@ segment_name_compare(struct segment_name a, struct segment_name b)
 void segment_name_format(struct segment_name name, char ret_text[SEGMENT_FILE_BYTES]);
 bool segment_name_parse(const char *text, struct segment_name *ret_name) MUST_USE;
 
-struct archive_room {
+struct archive_space {
     uint64_t total_bytes; /* of the file system; 0: not known */
     uint64_t free_bytes;
 };
@@ -53,11 +53,11 @@ struct archive_files {
                          uint32_t offset,
                          struct slice bytes);
     /* Shortens the file; to 0: removes it. */
-    enum status (*cut)(void *ctx, struct segment_name name, uint32_t size_bytes);
+    enum status (*truncate)(void *ctx, struct segment_name name, uint32_t size_bytes);
     /* A new file outlasts a power cut after both. */
     enum status (*sync)(void *ctx, struct segment_name name);
     enum status (*sync_names)(void *ctx);
-    struct archive_room (*room)(void *ctx);
+    struct archive_space (*space)(void *ctx);
     void *ctx;
 };
 

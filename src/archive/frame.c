@@ -8,7 +8,7 @@ archive_frame_encode(const struct archive_frame *frame)
     bytes_put_u8(&out, (uint8_t)frame->type);
     if (frame->type == ARCHIVE_FRAME_REPORT) {
         bytes_put_u64(&out, frame->report.file_bytes);
-        bytes_put_u64(&out, frame->report.room_bytes);
+        bytes_put_u64(&out, frame->report.capacity_bytes);
         bytes_put_u64(&out, frame->report.suspect);
         bytes_put_u64(&out, frame->report.missing);
         bytes_put_u64(&out, frame->report.lost);
@@ -18,7 +18,7 @@ archive_frame_encode(const struct archive_frame *frame)
         bytes_put_u32(&out, frame->segment.size_bytes);
         bytes_put_u32(&out, frame->segment.crc);
         bytes_put_u32(&out, frame->offset);
-        bytes_put_slice(&out, frame->piece);
+        bytes_put_slice(&out, frame->chunk);
     }
     struct blob *body = blob_copy(slice_of(out.data, out.size));
     bytes_fini(&out);
@@ -29,24 +29,24 @@ static void
 get_report(struct reader *r, struct archive_report *report)
 {
     report->file_bytes = read_u64(r);
-    report->room_bytes = read_u64(r);
+    report->capacity_bytes = read_u64(r);
     report->suspect = read_u64(r);
     report->missing = read_u64(r);
     report->lost = read_u64(r);
 }
 
 static void
-get_piece(struct reader *r, struct archive_frame *f)
+get_chunk(struct reader *r, struct archive_frame *f)
 {
     f->segment.name.topic = read_u32(r);
     f->segment.name.position = read_u64(r);
     f->segment.size_bytes = read_u32(r);
     f->segment.crc = read_u32(r);
     f->offset = read_u32(r);
-    f->piece = read_slice(r, reader_left(r));
-    if (f->offset >= f->segment.size_bytes || f->piece.size > ARCHIVE_PIECE_BYTES ||
-        f->piece.size > f->segment.size_bytes - f->offset ||
-        (f->piece.size > 0) != (f->type == ARCHIVE_FRAME_PIECE))
+    f->chunk = read_slice(r, reader_left(r));
+    if (f->offset >= f->segment.size_bytes || f->chunk.size > ARCHIVE_CHUNK_BYTES ||
+        f->chunk.size > f->segment.size_bytes - f->offset ||
+        (f->chunk.size > 0) != (f->type == ARCHIVE_FRAME_CHUNK))
         r->bad = true;
 }
 
@@ -61,7 +61,7 @@ archive_frame_decode(struct slice body, struct archive_frame *ret_frame)
     if (type == ARCHIVE_FRAME_REPORT)
         get_report(&r, &frame.report);
     else
-        get_piece(&r, &frame);
+        get_chunk(&r, &frame);
     if (!reader_done(&r))
         return ST_INVALID;
     *ret_frame = frame;

@@ -6,12 +6,12 @@
 #include "archive/job.h"
 
 #define ARCHIVE_FRAME       69 /* one of the cluster's user kinds */
-#define ARCHIVE_PIECE_BYTES LIMIT_SNAPSHOT_CHUNK
+#define ARCHIVE_CHUNK_BYTES LIMIT_SNAPSHOT_CHUNK
 
 enum archive_frame_type {
     ARCHIVE_FRAME_REPORT = 1,
     ARCHIVE_FRAME_WANT = 2,  /* a piece of the segment of that size and checksum */
-    ARCHIVE_FRAME_PIECE = 3, /* the answers to it */
+    ARCHIVE_FRAME_CHUNK = 3, /* the answers to it */
     ARCHIVE_FRAME_NONE = 4,
     ARCHIVE_FRAME_WANT_ANY = 5, /* as WANT, of a copy that need not be whole */
 };
@@ -21,7 +21,7 @@ struct archive_frame {
     struct archive_report report;  /* REPORT has this alone */
     struct listed_segment segment; /* without its time */
     uint32_t offset;               /* below its size */
-    struct slice piece;            /* PIECE: borrowed; not empty, within the segment */
+    struct slice chunk;            /* PIECE: borrowed; not empty, within the segment */
 };
 
 struct blob *archive_frame_encode(const struct archive_frame *frame);

@@ -55,8 +55,8 @@ struct archive_view {
 /* What a node tells the others of its archives. */
 struct archive_report {
     uint64_t file_bytes;
-    uint64_t room_bytes; /* how much it could keep, with what it has */
-    uint64_t suspect;    /* segments, by the states of archive/store.h */
+    uint64_t capacity_bytes; /* how much it could keep, with what it has */
+    uint64_t suspect;        /* segments, by the states of archive/store.h */
     uint64_t missing;
     uint64_t lost;
 };
@@ -79,8 +79,8 @@ enum archive_job_kind {
     ARCHIVE_LIST,
     ARCHIVE_SYNC,    /* all before it; a later one takes the place of one that waits */
     ARCHIVE_READ,    /* comes back with bytes, or without */
-    ARCHIVE_DOUBT,   /* somebody else has found this file wrong */
-    ARCHIVE_LOOK,    /* brings a view, and comes back with the status */
+    ARCHIVE_SUSPECT, /* somebody else has found this file wrong */
+    ARCHIVE_STATUS,  /* brings a view, and comes back with the status */
     ARCHIVE_RECEIVE, /* bytes: a frame of a peer */
     ARCHIVE_SEND,    /* the same for a peer; the keeper makes these */
 };
@@ -88,7 +88,7 @@ enum archive_job_kind {
 struct archive_job {
     struct mail mail;
     enum archive_job_kind kind;
-    uint64_t number;    /* SYNC, LOOK: the core's count of them */
+    uint64_t seq;       /* SYNC, LOOK: the core's count of them */
     struct blob *bytes; /* owned, or NULL */
     union {
         struct {
@@ -98,11 +98,11 @@ struct archive_job {
         } write;
         struct archive_listing listing;
         struct archive_read read;
-        struct segment_name doubted;
+        struct segment_name suspect;
         struct {
             struct archive_view view;
             struct archive_status status;
-        } look;
+        } poll;
         uint64_t peer;
     };
 };

@@ -27,8 +27,8 @@ put_segments(struct bytes *out, const struct queue *q, uint64_t from)
 
 bool
 archive_listing_make(const struct state *s,
-                     const struct listed_topic *told,
-                     size_t told_count,
+                     const struct listed_topic *previous,
+                     size_t previous_count,
                      struct archive_listing *ret_listing)
 {
     struct archive_listing l = {.next_queue = s->next_queue};
@@ -42,22 +42,24 @@ archive_listing_make(const struct state *s,
             continue;
         const struct listed_topic t = {q->number, topic_seek(q->topic, 0).position,
                                        q->topic->end.position};
-        while (at < told_count && told[at].number < t.number)
+        while (at < previous_count && previous[at].number < t.number)
             at++;
-        bool is_told = at < told_count && told[at].number == t.number;
-        same_count += is_told && told[at].start == t.start && told[at].end == t.end;
+        bool is_previous = at < previous_count && previous[at].number == t.number;
+        same_count +=
+            is_previous && previous[at].start == t.start && previous[at].end == t.end;
         put_segments(&segments, q,
-                     is_told && told[at].end > t.start ? told[at].end : t.start);
+                     is_previous && previous[at].end > t.start ? previous[at].end
+                                                               : t.start);
         l.topics[l.topic_count++] = t;
     }
     l.segments = (void *)segments.data;
     l.segment_count = segments.size / sizeof *l.segments;
     *ret_listing = l;
-    return same_count != told_count || same_count != l.topic_count;
+    return same_count != previous_count || same_count != l.topic_count;
 }
 
 uint64_t
-archive_catalogue_bytes(const struct state *s)
+archive_manifest_bytes(const struct state *s)
 {
     uint64_t all = 0;
     LIST_FOREACH (node, &s->queues) {

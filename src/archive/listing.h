@@ -9,11 +9,11 @@
 /* told: the topics of the listing before, whose segments are left out unless they have
  * grown. False: nothing has changed since then. */
 bool archive_listing_make(const struct state *s,
-                          const struct listed_topic *told,
-                          size_t told_count,
+                          const struct listed_topic *previous,
+                          size_t previous_count,
                           struct archive_listing *ret_listing);
 struct listed_segment archive_listed(const struct queue *q,
                                      const struct archive_segment *segment);
-uint64_t archive_catalogue_bytes(const struct state *s); /* of all topics */
+uint64_t archive_manifest_bytes(const struct state *s); /* of all topics */
 
 #endif

@@ -8,8 +8,8 @@
 #include <string.h>
 
 void
-merge_read(struct keeper *k,
-           const struct kept_segment *s,
+merge_read(struct archive_store *k,
+           const struct stored_segment *s,
            uint32_t offset,
            uint32_t size_bytes,
            uint8_t *out)
@@ -20,7 +20,7 @@ merge_read(struct keeper *k,
     memset(out, 0, size_bytes);
     for (uint32_t at = offset, size; at < end; at += size, out += size) {
         size =
-            (uint32_t)(end - at < ARCHIVE_PIECE_BYTES ? end - at : ARCHIVE_PIECE_BYTES);
+            (uint32_t)(end - at < ARCHIVE_CHUNK_BYTES ? end - at : ARCHIVE_CHUNK_BYTES);
         if (k->files.read(k->files.ctx, s->listed.name, at, size, out) != ST_OK)
             memset(out, 0, size);
     }
@@ -28,27 +28,27 @@ merge_read(struct keeper *k,
 
 /* Of the whole messages that follow each other in a copy from this offset on. */
 static uint32_t
-count_good_bytes(const struct kept_segment *s, struct slice copy, uint32_t offset)
+count_valid_bytes(const struct stored_segment *s, struct slice copy, uint32_t offset)
 {
     struct record_publish publish;
     struct slice rest = slice_of(copy.data + offset, copy.size - offset);
     uint32_t end = offset;
     while (topic_read_message(&rest, &publish) == ST_OK &&
-           publish.place.segment == s->listed.name.position &&
-           publish.place.offset == end && record_publish_is_whole(&publish))
+           publish.location.segment == s->listed.name.position &&
+           publish.location.offset == end && record_publish_is_intact(&publish))
         end = (uint32_t)(copy.size - rest.size);
     return end - offset;
 }
 
-/* Moves *offset on to the next whole message. Gives count_good_bytes(); 0: there is none. */
+/* Moves *offset on to the next whole message. Gives count_valid_bytes(); 0: there is none. */
 static uint32_t
-find_good(const struct kept_segment *s, struct slice copy, uint32_t *offset)
+find_valid(const struct stored_segment *s, struct slice copy, uint32_t *offset)
 {
     const uint8_t *at;
     while ((at = memchr(copy.data + *offset, RECORD_PUBLISH, copy.size - *offset)) !=
            NULL) {
         *offset = (uint32_t)(at - copy.data);
-        uint32_t size = count_good_bytes(s, copy, *offset);
+        uint32_t size = count_valid_bytes(s, copy, *offset);
         if (size > 0)
             return size;
         ++*offset;
@@ -59,23 +59,23 @@ find_good(const struct kept_segment *s, struct slice copy, uint32_t *offset)
 /* Where both have a message, that of the file stays: the peer's may be of an entry that the
  * cluster has lost, and then this is the only good one. */
 static void
-prefer_own(struct keeper *k, const struct kept_segment *s, struct bytes *copy)
+prefer_own(struct archive_store *k, const struct stored_segment *s, struct bytes *copy)
 {
     uint8_t *data = mem_alloc(copy->size);
     const struct slice own = slice_of(data, copy->size);
     merge_read(k, s, 0, (uint32_t)own.size, data);
-    for (uint32_t at = 0, size; (size = find_good(s, own, &at)) > 0; at += size)
+    for (uint32_t at = 0, size; (size = find_valid(s, own, &at)) > 0; at += size)
         memcpy(copy->data + at, own.data + at, size);
     mem_free(data);
 }
 
 enum status
-merge_copy(struct keeper *k, struct kept_segment *s, struct bytes *copy)
+merge_copy(struct archive_store *k, struct stored_segment *s, struct bytes *copy)
 {
     const struct slice both = slice_of(copy->data, copy->size);
     enum status st = ST_OK;
     prefer_own(k, s, copy);
-    for (uint32_t at = 0, size; st == ST_OK && (size = find_good(s, both, &at)) > 0;
+    for (uint32_t at = 0, size; st == ST_OK && (size = find_valid(s, both, &at)) > 0;
          at += size)
         st = write_bytes(k, s, at, slice_of(both.data + at, size),
                          &k->status.fetched_bytes_total);

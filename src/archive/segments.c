@@ -24,42 +24,42 @@ found_cb(void *ctx, struct segment_name name)
 }
 
 void
-segments_init(struct keeper *k)
+segments_init(struct archive_store *k)
 {
     tree_init(&k->segments, compare_cb);
     k->files.list(k->files.ctx, found_cb, k);
 }
 
-struct kept_segment *
-segment_from(const struct keeper *k, struct segment_name name)
+struct stored_segment *
+segment_from(const struct archive_store *k, struct segment_name name)
 {
     return segment_of(tree_lower(&k->segments, &name, false, key_cb));
 }
 
-struct kept_segment *
-segment_find(const struct keeper *k, struct segment_name name)
+struct stored_segment *
+segment_find(const struct archive_store *k, struct segment_name name)
 {
     return segment_of(tree_find(&k->segments, &name, key_cb));
 }
 
-struct kept_segment *
-segment_get(struct keeper *k, struct segment_name name)
+struct stored_segment *
+segment_get(struct archive_store *k, struct segment_name name)
 {
-    struct kept_segment *s = segment_find(k, name);
+    struct stored_segment *s = segment_find(k, name);
     if (s != NULL)
         return s;
     s = mem_calloc(1, sizeof *s);
     s->listed.name = name;
     tree_insert(&k->segments, &s->in_segments);
-    k->counts[SEGMENT_WHOLE]++;
+    k->counts[SEGMENT_INTACT]++;
     return s;
 }
 
 void
-segment_free(struct keeper *k, struct kept_segment *s)
+segment_free(struct archive_store *k, struct stored_segment *s)
 {
-    segment_enter(k, s, SEGMENT_WHOLE);
-    k->counts[SEGMENT_WHOLE]--;
+    segment_enter(k, s, SEGMENT_INTACT);
+    k->counts[SEGMENT_INTACT]--;
     k->status.report.file_bytes -= s->file_bytes;
     if (list_is_linked(&s->in_sync))
         list_remove(&s->in_sync);
@@ -68,14 +68,16 @@ segment_free(struct keeper *k, struct kept_segment *s)
 }
 
 void
-segment_enter(struct keeper *k, struct kept_segment *s, enum segment_state state)
+segment_enter(struct archive_store *k,
+              struct stored_segment *s,
+              enum segment_state state)
 {
     k->counts[s->state]--;
     k->counts[state]++;
     s->state = state;
     if (list_is_linked(&s->in_work))
         list_remove(&s->in_work);
-    if (state != SEGMENT_WHOLE) {
+    if (state != SEGMENT_INTACT) {
         list_push_front(state == SEGMENT_SUSPECT ? &k->suspects : &k->to_fetch,
                         &s->in_work);
         return;
@@ -86,36 +88,38 @@ segment_enter(struct keeper *k, struct kept_segment *s, enum segment_state state
 }
 
 void
-segment_doubt(struct keeper *k, struct kept_segment *s, uint32_t size_bytes)
+segment_mark_suspect(struct archive_store *k,
+                     struct stored_segment *s,
+                     uint32_t size_bytes)
 {
-    if (s->sure_from < size_bytes)
-        s->sure_from = size_bytes;
-    if (s->state == SEGMENT_WHOLE)
+    if (s->verified_from < size_bytes)
+        s->verified_from = size_bytes;
+    if (s->state == SEGMENT_INTACT)
         segment_enter(k, s,
                       s->file_bytes < size_bytes ? SEGMENT_MISSING : SEGMENT_SUSPECT);
 }
 
 void
-segment_measure(struct keeper *k, struct kept_segment *s)
+segment_measure(struct archive_store *k, struct stored_segment *s)
 {
     k->status.report.file_bytes -= s->file_bytes;
-    uint64_t free_bytes = k->room.free_bytes + s->file_bytes;
+    uint64_t free_bytes = k->space.free_bytes + s->file_bytes;
     s->file_bytes = k->files.size(k->files.ctx, s->listed.name);
     k->status.report.file_bytes += s->file_bytes;
-    k->room.free_bytes = free_bytes > s->file_bytes ? free_bytes - s->file_bytes : 0;
+    k->space.free_bytes = free_bytes > s->file_bytes ? free_bytes - s->file_bytes : 0;
 }
 
 void
-segment_cut(struct keeper *k, struct kept_segment *s, uint32_t size_bytes)
+segment_truncate(struct archive_store *k, struct stored_segment *s, uint32_t size_bytes)
 {
-    if (k->files.cut(k->files.ctx, s->listed.name, size_bytes) == ST_OK)
+    if (k->files.truncate(k->files.ctx, s->listed.name, size_bytes) == ST_OK)
         k->has_removed = true;
     segment_measure(k, s);
 }
 
 void
-segment_event(struct keeper *k,
-              const struct kept_segment *s,
+segment_event(struct archive_store *k,
+              const struct stored_segment *s,
               const char *event,
               const char *consequence)
 {
@@ -128,32 +132,34 @@ segment_event(struct keeper *k,
 }
 
 static void
-drop_between(struct keeper *k, struct segment_name from, struct segment_name before)
+drop_between(struct archive_store *k,
+             struct segment_name from,
+             struct segment_name before)
 {
-    struct kept_segment *s;
+    struct stored_segment *s;
     while ((s = segment_from(k, from)) != NULL &&
            segment_name_compare(s->listed.name, before) < 0) {
-        segment_cut(k, s, 0);
+        segment_truncate(k, s, 0);
         segment_free(k, s);
     }
 }
 
 /* is_trusted: a file that is long enough counts as whole until it is read or scrubbed. */
 static void
-list_one(struct keeper *k, const struct listed_segment *listed, bool is_trusted)
+list_one(struct archive_store *k, const struct listed_segment *listed, bool is_trusted)
 {
-    struct kept_segment *s = segment_get(k, listed->name);
+    struct stored_segment *s = segment_get(k, listed->name);
     s->listed = *listed;
     if (listed->size_bytes <= s->end)
         return;
     /* These bytes are of a snapshot, and no entry will bring them. */
-    s->end = s->sure_from = listed->size_bytes;
+    s->end = s->verified_from = listed->size_bytes;
     if (!is_trusted || s->file_bytes < s->end)
-        segment_doubt(k, s, s->end);
+        segment_mark_suspect(k, s, s->end);
 }
 
 void
-segments_list(struct keeper *k, const struct archive_listing *listing)
+segments_list(struct archive_store *k, const struct archive_listing *listing)
 {
     struct segment_name from = {0, 0};
     for (size_t i = 0; i < listing->topic_count; i++) {
@@ -174,14 +180,14 @@ segments_list(struct keeper *k, const struct archive_listing *listing)
 /* Files and their ends that nothing has accounted for are of entries that the cluster
  * has lost: in a power cut, a repair or a recovery. */
 void
-segments_prune(struct keeper *k)
+segments_prune(struct archive_store *k)
 {
-    struct kept_segment *next = segment_of(tree_first(&k->segments));
+    struct stored_segment *next = segment_of(tree_first(&k->segments));
     while (next != NULL) {
-        struct kept_segment *s = next;
+        struct stored_segment *s = next;
         next = segment_of(tree_next(&s->in_segments));
         if (s->end == 0 || s->file_bytes > s->end)
-            segment_cut(k, s, s->end);
+            segment_truncate(k, s, s->end);
         if (s->end == 0)
             segment_free(k, s);
     }

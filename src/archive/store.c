@@ -4,10 +4,11 @@
 #include "archive/internal.h"
 #include "base/mem.h"
 
-struct keeper *
-keeper_new(const struct archive_files *files, const struct keeper_callbacks *callbacks)
+struct archive_store *
+archive_store_new(const struct archive_files *files,
+                  const struct archive_store_callbacks *callbacks)
 {
-    struct keeper *k = mem_calloc(1, sizeof *k);
+    struct archive_store *k = mem_calloc(1, sizeof *k);
     k->files = *files;
     k->callbacks = *callbacks;
     list_init(&k->unsynced);
@@ -21,7 +22,7 @@ keeper_new(const struct archive_files *files, const struct keeper_callbacks *cal
 }
 
 void
-keeper_free(struct keeper *k)
+archive_store_free(struct archive_store *k)
 {
     if (k == NULL)
         return;
@@ -32,7 +33,7 @@ keeper_free(struct keeper *k)
 }
 
 static void
-name_lost(const struct keeper *k, struct archive_status *status)
+name_lost(const struct archive_store *k, struct archive_status *status)
 {
     const struct tree_node *node = tree_first(&k->segments);
     for (size_t n = 0; n < status->report.lost && n < ARCHIVE_LOST_NAMES;
@@ -42,14 +43,16 @@ name_lost(const struct keeper *k, struct archive_status *status)
 }
 
 static void
-look(struct keeper *k, const struct archive_view *view, struct archive_status *status)
+look(struct archive_store *k,
+     const struct archive_view *view,
+     struct archive_status *status)
 {
     if (view->is_current && !k->view.is_current)
         segments_prune(k);
     k->view = *view;
-    room_look(k);
+    space_refresh(k);
     *status = k->status;
-    status->report.room_bytes = room_for_archives(k);
+    status->report.capacity_bytes = space_for_archives(k);
     status->report.suspect = k->counts[SEGMENT_SUSPECT];
     status->report.missing = k->counts[SEGMENT_MISSING];
     status->report.lost = k->counts[SEGMENT_LOST];
@@ -58,15 +61,15 @@ look(struct keeper *k, const struct archive_view *view, struct archive_status *s
 }
 
 static void
-doubt(struct keeper *k, struct segment_name name)
+doubt(struct archive_store *k, struct segment_name name)
 {
-    struct kept_segment *s = segment_find(k, name);
+    struct stored_segment *s = segment_find(k, name);
     if (s != NULL && s->end > 0)
-        segment_doubt(k, s, s->end);
+        segment_mark_suspect(k, s, s->end);
 }
 
 void
-keeper_handle(struct keeper *k, struct archive_job *job, uint64_t now_ms)
+archive_store_handle(struct archive_store *k, struct archive_job *job, uint64_t now_ms)
 {
     k->now_ms = now_ms;
     switch (job->kind) {
@@ -82,11 +85,11 @@ keeper_handle(struct keeper *k, struct archive_job *job, uint64_t now_ms)
     case ARCHIVE_READ:
         job->bytes = check_and_read(k, &job->read);
         break;
-    case ARCHIVE_DOUBT:
-        doubt(k, job->doubted);
+    case ARCHIVE_SUSPECT:
+        doubt(k, job->suspect);
         break;
-    case ARCHIVE_LOOK:
-        look(k, &job->look.view, &job->look.status);
+    case ARCHIVE_STATUS:
+        look(k, &job->poll.view, &job->poll.status);
         break;
     case ARCHIVE_RECEIVE:
         fetch_receive(k, job->peer, blob_slice(job->bytes));
@@ -94,15 +97,15 @@ keeper_handle(struct keeper *k, struct archive_job *job, uint64_t now_ms)
     case ARCHIVE_SEND:
         break;
     }
-    k->callbacks.give_cb(k->callbacks.ctx, job);
+    k->callbacks.return_cb(k->callbacks.ctx, job);
 }
 
 uint64_t
-keeper_step(struct keeper *k, uint64_t now_ms)
+archive_store_step(struct archive_store *k, uint64_t now_ms)
 {
-    static uint64_t (*const steps[])(struct keeper * k) = {
-        room_step, write_retry_step, write_sync_step, fetch_step, check_step};
-    uint64_t next_ms = KEEPER_NEVER;
+    static uint64_t (*const steps[])(struct archive_store * k) = {
+        space_step, write_retry_step, write_sync_step, fetch_step, check_step};
+    uint64_t next_ms = STORE_NEVER;
     k->now_ms = now_ms;
     /* The most urgent first: one that has more to do now keeps the others waiting. */
     for (size_t i = 0; i < sizeof steps / sizeof steps[0] && next_ms > now_ms; i++) {

@@ -28,24 +28,26 @@
 
 #include "archive/job.h"
 
-struct keeper;
+struct archive_store;
 
-struct keeper_callbacks {
-    void (*give_cb)(void *ctx, struct archive_job *job); /* for the core; takes it */
+struct archive_store_callbacks {
+    void (*return_cb)(void *ctx, struct archive_job *job); /* for the core; takes it */
     /* Something worth a line in the log. */
     void (*event_cb)(void *ctx, const char *event, const char *fields);
     void *ctx;
 };
 
 /* Lists the files, and reads none. */
-struct keeper *keeper_new(const struct archive_files *files,
-                          const struct keeper_callbacks *callbacks);
-void keeper_free(struct keeper *k); /* NULL is fine */
+struct archive_store *
+archive_store_new(const struct archive_files *files,
+                  const struct archive_store_callbacks *callbacks);
+void archive_store_free(struct archive_store *k); /* NULL is fine */
 
 /* Takes the job. now_ms is monotonic, and not 0. */
-void keeper_handle(struct keeper *k, struct archive_job *job, uint64_t now_ms);
+void
+archive_store_handle(struct archive_store *k, struct archive_job *job, uint64_t now_ms);
 /* A step of its own work, a few files at most. Gives the time of the next one, unless a
  * job comes first; UINT64_MAX: there is none. */
-uint64_t keeper_step(struct keeper *k, uint64_t now_ms);
+uint64_t archive_store_step(struct archive_store *k, uint64_t now_ms);
 
 #endif

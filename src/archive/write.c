@@ -8,13 +8,13 @@
 
 #define CACHE_LINE_BYTES    64
 #define RETRY_MS            1000
-#define RETRY_MOST_BYTES    (32u << 20)
+#define RETRY_MAX_BYTES     (32u << 20)
 #define GATHERED_KEEP_BYTES (2u << 20)
 
 /* What a job has for a segment: bytes that follow each other there. */
 struct gather {
     struct gather *next;
-    struct kept_segment *segment;
+    struct stored_segment *segment;
     uint32_t offset;
     uint32_t size_bytes;
     struct slice *parts; /* borrowed from the entries */
@@ -33,7 +33,7 @@ struct retry {
 };
 
 void
-write_fini(struct keeper *k)
+write_fini(struct archive_store *k)
 {
     LIST_FOREACH_SAFE (node, &k->retries)
         mem_free(CONTAINER_OF(node, struct retry, in_retries));
@@ -42,7 +42,7 @@ write_fini(struct keeper *k)
 }
 
 void
-write_sync_soon(struct keeper *k, struct kept_segment *s)
+write_sync_soon(struct archive_store *k, struct stored_segment *s)
 {
     if (list_is_linked(&s->in_sync))
         list_remove(&s->in_sync);
@@ -50,7 +50,7 @@ write_sync_soon(struct keeper *k, struct kept_segment *s)
 }
 
 void
-write_set_owed(struct keeper *k, struct kept_segment *s, bool is_owed)
+write_set_owed(struct archive_store *k, struct stored_segment *s, bool is_owed)
 {
     k->owed_count = k->owed_count - s->is_owed + is_owed;
     s->is_owed = is_owed;
@@ -58,18 +58,18 @@ write_set_owed(struct keeper *k, struct kept_segment *s, bool is_owed)
 
 /* K3. The file's size proves nothing: a power cut may have left anything in it. */
 static uint32_t
-count_present(struct keeper *k,
-              const struct kept_segment *s,
+count_present(struct archive_store *k,
+              const struct stored_segment *s,
               uint32_t offset,
               struct slice bytes)
 {
-    uint64_t most = s->file_bytes > offset ? s->file_bytes - offset : 0;
+    uint64_t max = s->file_bytes > offset ? s->file_bytes - offset : 0;
     uint32_t done = 0;
-    if (most > bytes.size)
-        most = bytes.size;
-    while (done < most) {
+    if (max > bytes.size)
+        max = bytes.size;
+    while (done < max) {
         uint32_t size =
-            (uint32_t)(most - done < sizeof k->buffer ? most - done : sizeof k->buffer);
+            (uint32_t)(max - done < sizeof k->buffer ? max - done : sizeof k->buffer);
         if (k->files.read(k->files.ctx, s->listed.name, offset + done, size,
                           k->buffer) != ST_OK ||
             memcmp(k->buffer, bytes.data + done, size) != 0)
@@ -80,8 +80,8 @@ count_present(struct keeper *k,
 }
 
 enum status
-write_bytes(struct keeper *k,
-            struct kept_segment *s,
+write_bytes(struct archive_store *k,
+            struct stored_segment *s,
             uint32_t offset,
             struct slice bytes,
             uint64_t *total_bytes)
@@ -104,21 +104,21 @@ write_bytes(struct keeper *k,
 /* A full disk needs the snapshot that lets go of the log. After any other failure the
  * log is kept: what neither a retry nor a fetch brings, the next start writes again. */
 static void
-note_failure(struct keeper *k, struct kept_segment *s, enum status why)
+note_failure(struct archive_store *k, struct stored_segment *s, enum status reason)
 {
-    segment_doubt(k, s, s->end);
-    if (why != ST_FULL)
+    segment_mark_suspect(k, s, s->end);
+    if (reason != ST_FULL)
         write_set_owed(k, s, true);
 }
 
 static void
-retry_later(struct keeper *k,
+retry_later(struct archive_store *k,
             struct segment_name name,
             uint32_t offset,
             struct slice bytes)
 {
     size_t size = sizeof(struct retry) + bytes.size;
-    if (k->retry_bytes + size > RETRY_MOST_BYTES)
+    if (k->retry_bytes + size > RETRY_MAX_BYTES)
         return;
     struct retry *retry = mem_alloc(size);
     *retry = (struct retry){.name = name, .offset = offset, .size_bytes = bytes.size};
@@ -129,15 +129,15 @@ retry_later(struct keeper *k,
 
 /* The segment stays owed until the next check finds it whole. */
 uint64_t
-write_retry_step(struct keeper *k)
+write_retry_step(struct archive_store *k)
 {
     if (list_is_empty(&k->retries))
-        return KEEPER_NEVER;
+        return STORE_NEVER;
     if (k->now_ms < k->retry_at_ms)
         return k->retry_at_ms;
     struct list_node *node = list_pop_front(&k->retries);
     struct retry *retry = CONTAINER_OF(node, struct retry, in_retries);
-    struct kept_segment *s = segment_find(k, retry->name);
+    struct stored_segment *s = segment_find(k, retry->name);
     if (s != NULL && s->is_owed &&
         write_bytes(k, s, retry->offset, slice_of(retry->data, retry->size_bytes),
                     &k->status.written_bytes_total) != ST_OK) {
@@ -151,16 +151,19 @@ write_retry_step(struct keeper *k)
 }
 
 static void
-append(struct keeper *k, struct kept_segment *s, uint32_t offset, struct slice bytes)
+append(struct archive_store *k,
+       struct stored_segment *s,
+       uint32_t offset,
+       struct slice bytes)
 {
     segment_measure(k, s);
     if (offset > s->end || offset > s->file_bytes)
-        segment_doubt(k, s, offset);
+        segment_mark_suspect(k, s, offset);
     if (s->end < offset + bytes.size)
         s->end = offset + (uint32_t)bytes.size;
     enum status st = write_bytes(k, s, offset, bytes, &k->status.written_bytes_total);
     for (uint64_t freed = 0; st == ST_FULL && freed < 2 * bytes.size;) {
-        uint64_t size = room_evict(k, s);
+        uint64_t size = space_evict(k, s);
         if (size == 0)
             break;
         freed += size;
@@ -173,11 +176,11 @@ append(struct keeper *k, struct kept_segment *s, uint32_t offset, struct slice b
 }
 
 static void
-flush(struct keeper *k, struct gather *g)
+flush(struct archive_store *k, struct gather *g)
 {
     bytes_clear(&k->gathered);
-    uint8_t *room = bytes_extend(&k->gathered, ARCHIVE_PAGE_BYTES + g->size_bytes);
-    uint8_t *begin = room + (g->offset - (uintptr_t)room) % ARCHIVE_PAGE_BYTES;
+    uint8_t *space = bytes_extend(&k->gathered, ARCHIVE_PAGE_BYTES + g->size_bytes);
+    uint8_t *begin = space + (g->offset - (uintptr_t)space) % ARCHIVE_PAGE_BYTES;
     uint8_t *end = begin;
     for (size_t i = 0; i < g->count; i++)
         end = mempcpy(end, g->parts[i].data, g->parts[i].size);
@@ -188,7 +191,7 @@ flush(struct keeper *k, struct gather *g)
 }
 
 static void
-add(struct keeper *k, struct gather *g, uint32_t offset, struct slice record)
+add(struct archive_store *k, struct gather *g, uint32_t offset, struct slice record)
 {
     if (g->count > 0 && offset != g->offset + g->size_bytes)
         flush(k, g);
@@ -207,11 +210,11 @@ add(struct keeper *k, struct gather *g, uint32_t offset, struct slice record)
 }
 
 static struct gather *
-gather_for(struct keeper *k, struct gather **all, struct segment_name name)
+gather_for(struct archive_store *k, struct gather **all, struct segment_name name)
 {
     if (*all != NULL && segment_name_compare((*all)->segment->listed.name, name) == 0)
         return *all;
-    struct kept_segment *s = segment_get(k, name);
+    struct stored_segment *s = segment_get(k, name);
     if (s->gather == NULL) {
         s->gather = mem_alloc(sizeof *s->gather);
         *s->gather = (struct gather){.next = *all, .segment = s};
@@ -222,17 +225,17 @@ gather_for(struct keeper *k, struct gather **all, struct segment_name name)
 
 /* A body may be damaged in a log that was salvaged (queue/salvage.h), and good in the file. */
 static bool
-would_spoil(const struct kept_segment *s, const struct archived_record *record)
+would_spoil(const struct stored_segment *s, const struct archived_record *record)
 {
     struct slice bytes = record->encoded;
     struct record_publish publish;
-    return record->place.offset + bytes.size <= s->file_bytes &&
+    return record->location.offset + bytes.size <= s->file_bytes &&
            topic_read_message(&bytes, &publish) == ST_OK &&
-           !record_publish_is_whole(&publish);
+           !record_publish_is_intact(&publish);
 }
 
 static void
-gather_entry(struct keeper *k, struct gather **all, struct slice entry)
+gather_entry(struct archive_store *k, struct gather **all, struct slice entry)
 {
     struct entry_reader reader;
     struct archived_record record;
@@ -243,15 +246,17 @@ gather_entry(struct keeper *k, struct gather **all, struct slice entry)
         __builtin_prefetch(entry.data + at);
     while (entry_next_archived(&reader, &record)) {
         struct gather *g = gather_for(
-            k, all, (struct segment_name){record.topic, record.place.segment});
-        g->segment->listed.last_ms = reader.stamp_ms;
+            k, all, (struct segment_name){record.topic, record.location.segment});
+        g->segment->listed.last_ms = reader.timestamp_ms;
         if (!would_spoil(g->segment, &record))
-            add(k, g, record.place.offset, record.encoded);
+            add(k, g, record.location.offset, record.encoded);
     }
 }
 
 void
-write_entries(struct keeper *k, const struct archive_entry *entries, size_t count)
+write_entries(struct archive_store *k,
+              const struct archive_entry *entries,
+              size_t count)
 {
     struct gather *all = NULL;
     for (size_t i = 0; i < count; i++)
@@ -268,21 +273,21 @@ write_entries(struct keeper *k, const struct archive_entry *entries, size_t coun
 }
 
 void
-write_begin_sync(struct keeper *k, struct archive_job *job)
+write_begin_sync(struct archive_store *k, struct archive_job *job)
 {
     archive_job_free(k->sync);
     k->sync = job;
     LIST_FOREACH_SAFE (node, &k->unsynced)
-        write_sync_soon(k, CONTAINER_OF(node, struct kept_segment, in_sync));
+        write_sync_soon(k, CONTAINER_OF(node, struct stored_segment, in_sync));
 }
 
 /* One file a step: with many topics, writes go on in between. */
 uint64_t
-write_sync_step(struct keeper *k)
+write_sync_step(struct archive_store *k)
 {
     struct list_node *node = list_pop_front(&k->syncing);
     if (node != NULL) {
-        struct kept_segment *s = CONTAINER_OF(node, struct kept_segment, in_sync);
+        struct stored_segment *s = CONTAINER_OF(node, struct stored_segment, in_sync);
         enum status st =
             s->file_bytes == 0 ? ST_OK : k->files.sync(k->files.ctx, s->listed.name);
         if (st != ST_OK) {
@@ -292,11 +297,11 @@ write_sync_step(struct keeper *k)
         return k->now_ms;
     }
     if (k->sync == NULL)
-        return KEEPER_NEVER;
+        return STORE_NEVER;
     bool is_durable = k->owed_count == 0 && k->files.sync_names(k->files.ctx) == ST_OK;
-    if (!is_durable && room_has(k, 0))
+    if (!is_durable && space_is_available(k, 0))
         return k->now_ms + RETRY_MS;
-    k->callbacks.give_cb(k->callbacks.ctx, k->sync);
+    k->callbacks.return_cb(k->callbacks.ctx, k->sync);
     k->sync = NULL;
-    return KEEPER_NEVER;
+    return STORE_NEVER;
 }

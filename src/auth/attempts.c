@@ -19,12 +19,12 @@ struct source {
 };
 
 struct attempt *
-attempt_new(const struct verify *v, const struct question *question)
+attempt_new(const struct verify *v, const struct login_attempt_key *attempt_key)
 {
     struct attempt *t = mem_calloc(1, sizeof *t);
     assert(v->username.size <= sizeof t->username);
     assert(v->password.size <= sizeof t->password);
-    t->question = *question;
+    t->attempt_key = *attempt_key;
     memcpy(t->source, v->source, LOGIN_SOURCE_BYTES);
     t->secret = *v->secret;
     t->username_size = (uint8_t)v->username.size;
@@ -58,7 +58,7 @@ attempt_free(struct attempt *t)
 }
 
 void
-attempts_init(struct attempts *a, size_t most)
+attempts_init(struct attempts *a, size_t max)
 {
     map_init(&a->sources);
     list_init(&a->calm);
@@ -66,7 +66,7 @@ attempts_init(struct attempts *a, size_t most)
     list_init(&a->newcomers);
     a->is_newest = false;
     a->count = 0;
-    a->most = most;
+    a->max = max;
 }
 
 void
@@ -74,7 +74,7 @@ attempts_fini(struct attempts *a)
 {
     struct attempt *t;
     for (int is_noisy = 0; is_noisy < 2; is_noisy++)
-        while ((t = attempts_take(a, is_noisy != 0)) != NULL)
+        while ((t = attempts_pop(a, is_noisy != 0)) != NULL)
             attempt_free(t);
     assert(a->count == 0 && a->sources.count == 0);
     map_fini(&a->sources);
@@ -98,14 +98,14 @@ find_source(const struct attempts *a, const uint8_t key[LOGIN_SOURCE_BYTES])
 struct attempt *
 attempts_find(struct attempts *a,
               const uint8_t source[LOGIN_SOURCE_BYTES],
-              const struct question *question)
+              const struct login_attempt_key *attempt_key)
 {
     struct source *s = find_source(a, source);
     if (s == NULL)
         return NULL;
     LIST_FOREACH (node, &s->waiting) {
         struct attempt *t = CONTAINER_OF(node, struct attempt, link);
-        if (question_is_same(&t->question, question))
+        if (login_attempt_key_equal(&t->attempt_key, attempt_key))
             return t;
     }
     return NULL;
@@ -146,7 +146,7 @@ move_to(struct attempts *a, struct source *s, bool is_noisy)
 }
 
 void
-attempts_mark_noisy(struct attempts *a, const uint8_t source[LOGIN_SOURCE_BYTES])
+attempts_fingerprint_noisy(struct attempts *a, const uint8_t source[LOGIN_SOURCE_BYTES])
 {
     struct source *s = find_source(a, source);
     if (s != NULL)
@@ -200,7 +200,7 @@ next_source(struct attempts *a, bool is_noisy)
 }
 
 struct attempt *
-attempts_take(struct attempts *a, bool is_noisy)
+attempts_pop(struct attempts *a, bool is_noisy)
 {
     struct source *s = next_source(a, is_noisy);
     if (s == NULL)
@@ -228,7 +228,7 @@ largest_in(const struct list *turns)
 struct attempt *
 attempts_evict(struct attempts *a)
 {
-    if (a->count <= a->most)
+    if (a->count <= a->max)
         return NULL;
     struct source *s = largest_in(&a->noisy);
     if (s == NULL)

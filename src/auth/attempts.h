@@ -17,7 +17,7 @@
 /* One computation and the connections that wait for it. */
 struct attempt {
     struct list_node link;
-    struct question question;
+    struct login_attempt_key attempt_key;
     uint8_t source[LOGIN_SOURCE_BYTES];
     struct login_secret secret;
     uint8_t username_size;
@@ -36,7 +36,7 @@ struct attempt {
 
 /* Copies what it needs of verify. */
 struct attempt *attempt_new(const struct verify *verify,
-                            const struct question *question) MUST_USE;
+                            const struct login_attempt_key *attempt_key) MUST_USE;
 void attempt_add(struct attempt *t, uint64_t conn);
 /* Wipes the password. NULL is fine. */
 void attempt_free(struct attempt *t);
@@ -48,24 +48,25 @@ struct attempts {
     struct list newcomers; /* calm sources that have had no turn, in order */
     bool is_newest;        /* whose turn it is */
     size_t count;          /* connections that wait */
-    size_t most;           /* of them */
+    size_t max;            /* of them */
 };
 
-void attempts_init(struct attempts *a, size_t most);
+void attempts_init(struct attempts *a, size_t max);
 void attempts_fini(struct attempts *a);
 /* The one of this source with that question, or NULL. */
 struct attempt *attempts_find(struct attempts *a,
                               const uint8_t source[LOGIN_SOURCE_BYTES],
-                              const struct question *question) MUST_USE;
+                              const struct login_attempt_key *attempt_key) MUST_USE;
 /* Another connection for one that waits (attempts_find()). */
 void attempts_join(struct attempts *a, struct attempt *t, uint64_t conn);
 /* Puts t at the end of its source's line; takes it. */
 void attempts_put(struct attempts *a, struct attempt *t, bool is_noisy);
 /* The next of a calm or of a noisy source; the caller owns it. NULL: there is none.
  * Every other turn of the calm ones is that of the newest source. */
-struct attempt *attempts_take(struct attempts *a, bool is_noisy) MUST_USE;
+struct attempt *attempts_pop(struct attempts *a, bool is_noisy) MUST_USE;
 /* The source has failed: if it waits, it waits among the noisy ones. */
-void attempts_mark_noisy(struct attempts *a, const uint8_t source[LOGIN_SOURCE_BYTES]);
+void attempts_fingerprint_noisy(struct attempts *a,
+                                const uint8_t source[LOGIN_SOURCE_BYTES]);
 /* When more connections wait than may: the one that has to go; the caller owns it. */
 struct attempt *attempts_evict(struct attempts *a) MUST_USE;
 

@@ -26,7 +26,7 @@
 #define AHEAD   1
 
 /* An answer for one connection. */
-struct answer {
+struct pending_result {
     struct list_node link; /* in results */
     struct heap_node late; /* or here, until it is due */
     struct auth_result result;
@@ -90,7 +90,7 @@ worker(void *ctx)
         compute(CONTAINER_OF(node, struct attempt, link));
         pthread_mutex_lock(&a->mutex);
         list_push_back(&a->done, node);
-        a->options.bell_cb(a->options.ctx);
+        a->options.wakeup_cb(a->options.ctx);
     }
     pthread_mutex_unlock(&a->mutex);
     return NULL;
@@ -107,18 +107,18 @@ auth_open(const struct auth_options *options, struct auth **ret_auth)
     list_init(&a->done);
     list_init(&a->results);
     heap_init(&a->late);
-    attempts_init(&a->attempts, AUTH_WAITING_MOST);
+    attempts_init(&a->attempts, AUTH_WAITING_MAX);
     a->sources = throttle_new();
     a->names = throttle_new();
     a->verified = verified_new();
     pthread_mutex_init(&a->mutex, NULL);
     pthread_cond_init(&a->wake, NULL);
-    bool is_good = a->verified != NULL;
-    while (is_good && a->thread_count < WORKERS) {
-        is_good = pthread_create(&a->threads[a->thread_count], NULL, worker, a) == 0;
-        a->thread_count += is_good;
+    bool is_valid = a->verified != NULL;
+    while (is_valid && a->thread_count < WORKERS) {
+        is_valid = pthread_create(&a->threads[a->thread_count], NULL, worker, a) == 0;
+        a->thread_count += is_valid;
     }
-    if (!is_good) {
+    if (!is_valid) {
         auth_close(a);
         return ST_NOMEM;
     }
@@ -127,15 +127,15 @@ auth_open(const struct auth_options *options, struct auth **ret_auth)
 }
 
 static void
-free_answers(struct auth *a)
+free_replies(struct auth *a)
 {
     struct list_node *node;
     struct heap_node *late;
     while ((node = list_pop_front(&a->results)) != NULL)
-        mem_free(CONTAINER_OF(node, struct answer, link));
+        mem_free(CONTAINER_OF(node, struct pending_result, link));
     while ((late = heap_first(&a->late)) != NULL) {
         heap_remove(&a->late, late);
-        mem_free(CONTAINER_OF(late, struct answer, late));
+        mem_free(CONTAINER_OF(late, struct pending_result, late));
     }
     heap_fini(&a->late);
 }
@@ -154,7 +154,7 @@ auth_close(struct auth *a)
     for (size_t i = 0; i < a->handed_count; i++)
         attempt_free(a->handed_out[i]);
     attempts_fini(&a->attempts);
-    free_answers(a);
+    free_replies(a);
     throttle_free(a->sources);
     throttle_free(a->names);
     verified_free(a->verified);
@@ -166,9 +166,9 @@ auth_close(struct auth *a)
 /* --- Answers --- */
 
 static void
-answer(struct auth *a, uint64_t conn, enum auth_outcome outcome, uint64_t late_ms)
+reply(struct auth *a, uint64_t conn, enum auth_outcome outcome, uint64_t late_ms)
 {
-    struct answer *to = mem_calloc(1, sizeof *to);
+    struct pending_result *to = mem_calloc(1, sizeof *to);
     to->result = (struct auth_result){.conn = conn, .outcome = outcome};
     if (late_ms == 0)
         list_push_back(&a->results, &to->link);
@@ -178,19 +178,19 @@ answer(struct auth *a, uint64_t conn, enum auth_outcome outcome, uint64_t late_m
 
 /* late_ms: when, 0 = now. Frees the attempt. */
 static void
-answer_all(struct auth *a,
-           struct attempt *t,
-           enum auth_outcome outcome,
-           uint64_t late_ms)
+reply_all(struct auth *a,
+          struct attempt *t,
+          enum auth_outcome outcome,
+          uint64_t late_ms)
 {
     for (size_t i = 0; i < t->conn_count; i++)
-        answer(a, t->conns[i], outcome, late_ms);
+        reply(a, t->conns[i], outcome, late_ms);
     attempt_free(t);
 }
 
 /* A failure is counted once for each connection, and answered when it is due. */
 static void
-answer_failure(struct auth *a, struct attempt *t, uint64_t now_ms)
+reply_failure(struct auth *a, struct attempt *t, uint64_t now_ms)
 {
     uint64_t wait_ms = 0;
     for (size_t i = 0; i < t->conn_count; i++) {
@@ -198,9 +198,9 @@ answer_failure(struct auth *a, struct attempt *t, uint64_t now_ms)
         uint64_t name_ms = throttle_failed(a->names, t->name_key, now_ms);
         wait_ms = source_ms > name_ms ? source_ms : name_ms;
     }
-    attempts_mark_noisy(&a->attempts, t->source);
-    answer_all(a, t, AUTH_BAD,
-               t->since_ms + wait_ms > now_ms ? t->since_ms + wait_ms : 0);
+    attempts_fingerprint_noisy(&a->attempts, t->source);
+    reply_all(a, t, AUTH_BAD,
+              t->since_ms + wait_ms > now_ms ? t->since_ms + wait_ms : 0);
 }
 
 static void
@@ -212,12 +212,12 @@ finish(struct auth *a, struct attempt *t, uint64_t now_ms)
     a->handed_out[i] = a->handed_out[--a->handed_count];
     a->noisy_count -= t->was_noisy;
     if (t->verdict == ST_OK) {
-        verified_add(a->verified, &t->question);
-        answer_all(a, t, AUTH_GOOD, 0);
+        verified_add(a->verified, &t->attempt_key);
+        reply_all(a, t, AUTH_OK, 0);
     } else if (t->verdict == ST_DENIED) {
-        answer_failure(a, t, now_ms);
+        reply_failure(a, t, now_ms);
     } else {
-        answer_all(a, t, AUTH_BUSY, 0);
+        reply_all(a, t, AUTH_BUSY, 0);
     }
 }
 
@@ -267,10 +267,10 @@ static struct attempt *
 next_attempt(struct auth *a)
 {
     bool is_noisy = a->handed_count > 0 && a->noisy_count == 0;
-    struct attempt *t = attempts_take(&a->attempts, is_noisy);
+    struct attempt *t = attempts_pop(&a->attempts, is_noisy);
     if (t == NULL && (is_noisy || a->handed_count < WORKERS)) {
         is_noisy = !is_noisy;
-        t = attempts_take(&a->attempts, is_noisy);
+        t = attempts_pop(&a->attempts, is_noisy);
     }
     if (t != NULL)
         t->was_noisy = is_noisy;
@@ -285,13 +285,14 @@ feed(struct auth *a, uint64_t now_ms)
         struct attempt *t = next_attempt(a);
         if (t == NULL)
             return;
-        enum verified_answer known = verified_judge(a->verified, &t->question);
+        enum verified_result known =
+            verified_lookup_local(a->verified, &t->attempt_key);
         if (!is_wanted(a, t))
             attempt_free(t);
-        else if (known == VERIFIED_RIGHT)
-            answer_all(a, t, AUTH_GOOD, 0);
-        else if (known == VERIFIED_WRONG)
-            answer_failure(a, t, now_ms);
+        else if (known == VERIFIED_MATCH)
+            reply_all(a, t, AUTH_OK, 0);
+        else if (known == VERIFIED_MISMATCH)
+            reply_failure(a, t, now_ms);
         else
             hand_out(a, t);
     }
@@ -301,10 +302,10 @@ feed(struct auth *a, uint64_t now_ms)
 
 /* One that a worker has, or will have soon. */
 static struct attempt *
-find_handed_out(const struct auth *a, const struct question *q)
+find_handed_out(const struct auth *a, const struct login_attempt_key *q)
 {
     for (size_t i = 0; i < a->handed_count; i++)
-        if (question_is_same(&a->handed_out[i]->question, q))
+        if (login_attempt_key_equal(&a->handed_out[i]->attempt_key, q))
             return a->handed_out[i];
     return NULL;
 }
@@ -323,13 +324,13 @@ name_key(const struct verify *v)
 static void
 put(struct auth *a, struct attempt *t, uint64_t now_ms)
 {
-    struct attempt *other = find_handed_out(a, &t->question);
+    struct attempt *other = find_handed_out(a, &t->attempt_key);
     if (other != NULL) {
         attempt_add(other, t->conns[0]);
         attempt_free(t);
         return;
     }
-    other = attempts_find(&a->attempts, t->source, &t->question);
+    other = attempts_find(&a->attempts, t->source, &t->attempt_key);
     if (other != NULL) {
         attempts_join(&a->attempts, other, t->conns[0]);
         attempt_free(t);
@@ -339,7 +340,7 @@ put(struct auth *a, struct attempt *t, uint64_t now_ms)
     }
     other = attempts_evict(&a->attempts);
     if (other != NULL)
-        answer_all(a, other, AUTH_BUSY, 0);
+        reply_all(a, other, AUTH_BUSY, 0);
 }
 
 /* Of a login that is being replaced both are good: the mark tells whose password it is
@@ -348,8 +349,8 @@ static struct verify
 choose_secret(const struct verify *asked)
 {
     struct verify v = *asked;
-    if (v.kept != NULL && !auth_has_mark(v.secret, v.password))
-        v.secret = v.kept;
+    if (v.previous != NULL && !auth_matches_fingerprint(v.secret, v.password))
+        v.secret = v.previous;
     return v;
 }
 
@@ -358,16 +359,16 @@ auth_check(struct auth *a, const struct verify *asked, uint64_t now_ms)
 {
     const struct verify chosen = choose_secret(asked);
     const struct verify *v = &chosen;
-    struct question question;
-    enum verified_answer known = verified_ask(a->verified, v, &question);
-    if (known == VERIFIED_RIGHT)
-        return AUTH_GOOD;
-    struct attempt *t = attempt_new(v, &question);
+    struct login_attempt_key attempt_key;
+    enum verified_result known = verified_lookup(a->verified, v, &attempt_key);
+    if (known == VERIFIED_MATCH)
+        return AUTH_OK;
+    struct attempt *t = attempt_new(v, &attempt_key);
     t->source_key = map_hash(v->source, LOGIN_SOURCE_BYTES);
     t->name_key = name_key(v);
     t->since_ms = now_ms;
-    if (known == VERIFIED_WRONG || !auth_has_mark(v->secret, v->password))
-        answer_failure(a, t, now_ms);
+    if (known == VERIFIED_MISMATCH || !auth_matches_fingerprint(v->secret, v->password))
+        reply_failure(a, t, now_ms);
     else
         put(a, t, now_ms);
     feed(a, now_ms);
@@ -375,9 +376,9 @@ auth_check(struct auth *a, const struct verify *asked, uint64_t now_ms)
 }
 
 bool
-auth_put_news(struct auth *a, struct bytes *out)
+auth_put_updates(struct auth *a, struct bytes *out)
 {
-    return verified_put_news(a->verified, out);
+    return verified_put_updates(a->verified, out);
 }
 
 void
@@ -393,17 +394,17 @@ auth_learn(struct auth *a, uint64_t peer, struct slice body)
 }
 
 bool
-auth_take(struct auth *a, uint64_t now_ms, struct auth_result *ret_result)
+auth_pop_result(struct auth *a, uint64_t now_ms, struct auth_result *ret_result)
 {
     collect(a, now_ms);
     feed(a, now_ms);
     struct heap_node *late = heap_first(&a->late);
-    struct answer *from = NULL;
+    struct pending_result *from = NULL;
     if (!list_is_empty(&a->results)) {
-        from = CONTAINER_OF(list_pop_front(&a->results), struct answer, link);
+        from = CONTAINER_OF(list_pop_front(&a->results), struct pending_result, link);
     } else if (late != NULL && late->at <= now_ms) {
         heap_remove(&a->late, late);
-        from = CONTAINER_OF(late, struct answer, late);
+        from = CONTAINER_OF(late, struct pending_result, late);
     }
     if (from == NULL)
         return false;

@@ -5,7 +5,7 @@
  * clients that come back cost one scrypt a role, and none after a failover.
  *
  * Guesses must not get to the workers. The stored salt ends with a mark of the password
- * (auth_has_mark()), and who guesses does not meet it; nor does a password get there
+ * (auth_matches_fingerprint()), and who guesses does not meet it; nor does a password get there
  * when another one is known to be right. The name is judged last, so unknown names cost
  * the same.
  *
@@ -21,12 +21,12 @@
 
 #include "broker/broker.h"
 
-#define AUTH_WAITING_MOST LIMIT_PENDING_LOGINS /* more, and some are told AUTH_BUSY */
+#define AUTH_WAITING_MAX LIMIT_PENDING_LOGINS /* more, and some are told AUTH_BUSY */
 
 struct auth;
 
 struct auth_options {
-    void (*bell_cb)(void *ctx); /* from a worker: results are there to take */
+    void (*wakeup_cb)(void *ctx); /* from a worker: results are there to take */
     /* Core thread, from the calls below: a connection still wants its answer. NULL: all
      * do. */
     bool (*is_wanted_cb)(void *ctx, uint64_t conn);
@@ -38,13 +38,13 @@ enum status auth_open(const struct auth_options *options,
 void auth_close(struct auth *a);
 
 enum auth_outcome {
-    AUTH_GOOD,
+    AUTH_OK,
     AUTH_BAD,
     AUTH_BUSY, /* not checked: too many wait, or memory is out */
-    AUTH_WAIT, /* the result comes by auth_take() */
+    AUTH_WAIT, /* the result comes by auth_pop_result() */
 };
 
-/* Core thread. AUTH_GOOD: remembered, known at once; else AUTH_WAIT. Copies what it
+/* Core thread. AUTH_OK: remembered, known at once; else AUTH_WAIT. Copies what it
  * needs. now_ms: monotonic, above 0. */
 enum auth_outcome
 auth_check(struct auth *a, const struct verify *verify, uint64_t now_ms);
@@ -56,12 +56,12 @@ struct auth_result {
 
 /* Core thread: one result that is due; false when there is none. Also keeps the workers
  * busy: call it when the bell rang and at auth_deadline(). */
-bool auth_take(struct auth *a, uint64_t now_ms, struct auth_result *ret_result);
+bool auth_pop_result(struct auth *a, uint64_t now_ms, struct auth_result *ret_result);
 /* When the next answer is due; UINT64_MAX: none is known of. */
 uint64_t auth_deadline(const struct auth *a);
 
 /* What this node has verified, for the others: see auth/verified.h. */
-bool auth_put_news(struct auth *a, struct bytes *out);
+bool auth_put_updates(struct auth *a, struct bytes *out);
 void auth_put_known(const struct auth *a, struct bytes *out);
 enum status auth_learn(struct auth *a, uint64_t peer, struct slice body) MUST_USE;
 
@@ -73,7 +73,7 @@ enum status auth_make_secret(struct slice username,
                              struct login_secret *ret_secret) MUST_USE;
 /* False: the password is not the one, and scrypt need not be asked. Costs a
  * microsecond. True also for every password when the salt has no mark. */
-bool auth_has_mark(const struct login_secret *secret, struct slice password);
+bool auth_matches_fingerprint(const struct login_secret *secret, struct slice password);
 /* scrypt of a password with a secret's salt and costs. ST_NOMEM. Any thread. */
 enum status auth_derive(const struct login_secret *secret,
                         struct slice password,

@@ -10,7 +10,7 @@
 #include <openssl/hmac.h>
 #include <string.h>
 
-#define HEAD_BYTES 36
+#define HEADER_BYTES 36
 
 struct peer_logins {
     uint64_t peer; /* 0: free */
@@ -74,11 +74,11 @@ slot_of(const uint8_t *hmac)
 enum status
 known_logins_learn(struct known_logins *k, uint64_t peer, struct slice body)
 {
-    if (body.size < HEAD_BYTES)
+    if (body.size < HEADER_BYTES)
         return ST_INVALID;
     uint32_t count = get_u32(body.data + KNOWN_LOGIN_BYTES);
     if (count > KNOWN_LOGINS_MAX ||
-        body.size != HEAD_BYTES + (size_t)count * KNOWN_LOGIN_BYTES)
+        body.size != HEADER_BYTES + (size_t)count * KNOWN_LOGIN_BYTES)
         return ST_INVALID;
     struct peer_logins *p = find_or_add(k, peer);
     if (p == NULL)
@@ -88,7 +88,7 @@ known_logins_learn(struct known_logins *k, uint64_t peer, struct slice body)
         memset(p->slots, 0, sizeof p->slots);
     }
     for (uint32_t i = 0; i < count; i++) {
-        const uint8_t *hmac = body.data + HEAD_BYTES + (size_t)i * KNOWN_LOGIN_BYTES;
+        const uint8_t *hmac = body.data + HEADER_BYTES + (size_t)i * KNOWN_LOGIN_BYTES;
         memcpy(p->slots[slot_of(hmac)], hmac, KNOWN_LOGIN_BYTES);
     }
     return ST_OK;

@@ -15,35 +15,37 @@
 #define SCRYPT_P        1
 #define SCRYPT_MEMORY   (64u << 20)
 
-#define MARK_BYTES 4
-#define MARK_AT    (LOGIN_SALT_BYTES - MARK_BYTES)
+#define FINGERPRINT_BYTES 4
+#define FINGERPRINT_AT    (LOGIN_SALT_BYTES - FINGERPRINT_BYTES)
 
 /* SHA-256 of what is random in the salt and of the password, the first bytes. */
 static enum status
-make_mark(const uint8_t salt[LOGIN_SALT_BYTES],
-          struct slice password,
-          uint8_t out[MARK_BYTES])
+make_fingerprint(const uint8_t salt[LOGIN_SALT_BYTES],
+                 struct slice password,
+                 uint8_t out[FINGERPRINT_BYTES])
 {
     uint8_t digest[EVP_MAX_MD_SIZE];
     EVP_MD_CTX *md = EVP_MD_CTX_new();
-    bool is_good = md != NULL && EVP_DigestInit_ex(md, EVP_sha256(), NULL) == 1 &&
-                   EVP_DigestUpdate(md, salt, MARK_AT) == 1 &&
-                   EVP_DigestUpdate(md, password.data, password.size) == 1 &&
-                   EVP_DigestFinal_ex(md, digest, NULL) == 1;
+    bool is_valid = md != NULL && EVP_DigestInit_ex(md, EVP_sha256(), NULL) == 1 &&
+                    EVP_DigestUpdate(md, salt, FINGERPRINT_AT) == 1 &&
+                    EVP_DigestUpdate(md, password.data, password.size) == 1 &&
+                    EVP_DigestFinal_ex(md, digest, NULL) == 1;
     EVP_MD_CTX_free(md);
-    if (!is_good)
+    if (!is_valid)
         return ST_NOMEM;
-    memcpy(out, digest, MARK_BYTES);
+    memcpy(out, digest, FINGERPRINT_BYTES);
     return ST_OK;
 }
 
 bool
-auth_has_mark(const struct login_secret *secret, struct slice password)
+auth_matches_fingerprint(const struct login_secret *secret, struct slice password)
 {
-    uint8_t mark[MARK_BYTES];
+    uint8_t fingerprint[FINGERPRINT_BYTES];
     return secret->r != SCRYPT_R_MARKED ||
-           make_mark(secret->salt, password, mark) != ST_OK || /* scrypt will tell */
-           CRYPTO_memcmp(mark, secret->salt + MARK_AT, MARK_BYTES) == 0;
+           make_fingerprint(secret->salt, password, fingerprint) !=
+               ST_OK || /* scrypt will tell */
+           CRYPTO_memcmp(fingerprint, secret->salt + FINGERPRINT_AT,
+                         FINGERPRINT_BYTES) == 0;
 }
 
 enum status
@@ -67,8 +69,8 @@ auth_make_secret(struct slice username,
     assert(username.size <= sizeof s.username);
     s.username_size = (uint8_t)username.size;
     memcpy(s.username, username.data, username.size);
-    if (RAND_bytes(s.salt, MARK_AT) != 1 ||
-        make_mark(s.salt, password, s.salt + MARK_AT) != ST_OK ||
+    if (RAND_bytes(s.salt, FINGERPRINT_AT) != 1 ||
+        make_fingerprint(s.salt, password, s.salt + FINGERPRINT_AT) != ST_OK ||
         auth_derive(&s, password, s.hash) != ST_OK)
         return ST_NOMEM;
     *ret_secret = s;

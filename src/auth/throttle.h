@@ -3,7 +3,7 @@
  * It says how long the answer to a failure is kept back, never that somebody may not
  * try: there is no lock-out. Each count is a bucket that leaks one failure each
  * THROTTLE_LEAK_MS; up to THROTTLE_FREE are free, then the answers come at the pace of
- * the leak, at most THROTTLE_MOST_MS late. Pure; one thread. */
+ * the leak, at most THROTTLE_MAX_MS late. Pure; one thread. */
 #ifndef HF_AUTH_THROTTLE_H
 #define HF_AUTH_THROTTLE_H
 
@@ -12,7 +12,7 @@
 
 #define THROTTLE_LEAK_MS  100
 #define THROTTLE_FREE     50
-#define THROTTLE_MOST_MS  2000
+#define THROTTLE_MAX_MS   2000
 #define THROTTLE_NOISY_MS 30000
 #define THROTTLE_SLOTS    4096 /* a power of two */
 

@@ -15,16 +15,16 @@
 
 #define SLOTS        4096 /* powers of two */
 #define LOGINS       1024
-#define NEWS_MAX     64 /* between two turns */
+#define UPDATES_MAX  64 /* between two turns */
 #define DIGEST_BYTES VERIFIED_DIGEST_BYTES
 
 struct verified {
     uint8_t key[DIGEST_BYTES];
     uint8_t slots[SLOTS][DIGEST_BYTES];
-    struct question logins[LOGINS]; /* the right one of each */
-    struct known_logins *known;     /* to the other nodes */
-    uint8_t news[NEWS_MAX][DIGEST_BYTES];
-    uint32_t news_count;
+    struct login_attempt_key logins[LOGINS]; /* the right one of each */
+    struct known_logins *known;              /* to the other nodes */
+    uint8_t updates[UPDATES_MAX][DIGEST_BYTES];
+    uint32_t updates_count;
 };
 
 struct verified *
@@ -54,35 +54,36 @@ slot_of(const struct verified *v, const uint8_t digest[DIGEST_BYTES])
 }
 
 bool
-question_is_same(const struct question *a, const struct question *b)
+login_attempt_key_equal(const struct login_attempt_key *a,
+                        const struct login_attempt_key *b)
 {
     return CRYPTO_memcmp(a->digest, b->digest, DIGEST_BYTES) == 0;
 }
 
 static bool
-has(const struct verified *v, const struct question *q)
+has(const struct verified *v, const struct login_attempt_key *q)
 {
     return CRYPTO_memcmp(slot_of(v, q->digest), q->digest, DIGEST_BYTES) == 0;
 }
 
 void
-verified_add(struct verified *v, const struct question *q)
+verified_add(struct verified *v, const struct login_attempt_key *q)
 {
     v->logins[q->login & (LOGINS - 1)] = *q;
     if (has(v, q))
         return;
     memcpy(slot_of(v, q->digest), q->digest, DIGEST_BYTES);
-    if (v->news_count < NEWS_MAX)
-        memcpy(v->news[v->news_count++], q->digest, DIGEST_BYTES);
+    if (v->updates_count < UPDATES_MAX)
+        memcpy(v->updates[v->updates_count++], q->digest, DIGEST_BYTES);
 }
 
-enum verified_answer
-verified_judge(const struct verified *v, const struct question *q)
+enum verified_result
+verified_lookup_local(const struct verified *v, const struct login_attempt_key *q)
 {
-    const struct question *right = &v->logins[q->login & (LOGINS - 1)];
-    if (has(v, q) || question_is_same(right, q))
-        return VERIFIED_RIGHT;
-    return right->login == q->login ? VERIFIED_WRONG : VERIFIED_UNKNOWN;
+    const struct login_attempt_key *right = &v->logins[q->login & (LOGINS - 1)];
+    if (has(v, q) || login_attempt_key_equal(right, q))
+        return VERIFIED_MATCH;
+    return right->login == q->login ? VERIFIED_MISMATCH : VERIFIED_UNKNOWN;
 }
 
 /* queue, role and stored secret, then what the client said. */
@@ -98,8 +99,10 @@ text_of(const struct verify *verify, struct bytes *out, uint64_t *ret_login)
     bytes_put_block(out, verify->password);
 }
 
-enum verified_answer
-verified_ask(struct verified *v, const struct verify *verify, struct question *ret_q)
+enum verified_result
+verified_lookup(struct verified *v,
+                const struct verify *verify,
+                struct login_attempt_key *ret_q)
 {
     struct bytes text = {.is_secret = true};
     unsigned size = DIGEST_BYTES;
@@ -110,17 +113,17 @@ verified_ask(struct verified *v, const struct verify *verify, struct question *r
     if (!has(v, ret_q) && known_logins_have(v->known, slice_of(text.data, text.size)))
         verified_add(v, ret_q);
     bytes_fini(&text);
-    return verified_judge(v, ret_q);
+    return verified_lookup_local(v, ret_q);
 }
 
 bool
-verified_put_news(struct verified *v, struct bytes *out)
+verified_put_updates(struct verified *v, struct bytes *out)
 {
-    if (v->news_count == 0)
+    if (v->updates_count == 0)
         return false;
-    known_logins_put(out, v->key, (const uint8_t(*)[DIGEST_BYTES])v->news,
-                     v->news_count);
-    v->news_count = 0;
+    known_logins_put(out, v->key, (const uint8_t(*)[DIGEST_BYTES])v->updates,
+                     v->updates_count);
+    v->updates_count = 0;
     return true;
 }
 

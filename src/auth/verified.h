@@ -18,25 +18,26 @@ struct verified;
 struct verified *verified_new(void);
 void verified_free(struct verified *v); /* NULL is fine */
 
-enum verified_answer { VERIFIED_RIGHT, VERIFIED_WRONG, VERIFIED_UNKNOWN };
+enum verified_result { VERIFIED_MATCH, VERIFIED_MISMATCH, VERIFIED_UNKNOWN };
 
 /* Who says what: the same digest is the same question. */
-struct question {
+struct login_attempt_key {
     uint8_t digest[VERIFIED_DIGEST_BYTES];
     uint64_t login; /* a keyed hash of queue, role and stored secret */
 };
-bool question_is_same(const struct question *a, const struct question *b);
-enum verified_answer verified_ask(struct verified *v,
-                                  const struct verify *verify,
-                                  struct question *ret_question);
+bool login_attempt_key_equal(const struct login_attempt_key *a,
+                             const struct login_attempt_key *b);
+enum verified_result verified_lookup(struct verified *v,
+                                     const struct verify *verify,
+                                     struct login_attempt_key *ret_question);
 /* The same without what the other nodes know. */
-enum verified_answer verified_judge(const struct verified *v,
-                                    const struct question *question);
-void verified_add(struct verified *v, const struct question *question);
+enum verified_result verified_lookup_local(const struct verified *v,
+                                           const struct login_attempt_key *attempt_key);
+void verified_add(struct verified *v, const struct login_attempt_key *attempt_key);
 
 /* For the other nodes: what is new since the last call (false: nothing), all of it, and
  * what another one says. */
-bool verified_put_news(struct verified *v, struct bytes *out);
+bool verified_put_updates(struct verified *v, struct bytes *out);
 void verified_put_all(const struct verified *v, struct bytes *out);
 enum status
 verified_learn(struct verified *v, uint64_t peer, struct slice body) MUST_USE;

@@ -10,23 +10,23 @@
 #include <stdio.h>
 #include <string.h>
 
-#define HEAD_MAGIC      "HFBACKUP"
-#define NAME_BEGIN      64 /* of a queue's name; the rest stands after the version */
-#define END_MAGIC       "HFBACKND"
-#define MAGIC_BYTES     8
-#define FILE_VERSION    2 /* 1 was used only before the first release */
-#define IMAGE_BYTES_MAX (UINT64_C(1) << 50)
+#define HEADER_MAGIC       "HFBACKUP"
+#define NAME_BEGIN         64 /* of a queue's name; the rest stands after the version */
+#define END_MAGIC          "HFBACKND"
+#define MAGIC_BYTES        8
+#define FILE_VERSION       2 /* 1 was used only before the first release */
+#define SNAPSHOT_BYTES_MAX (UINT64_C(1) << 50)
 
 enum part {
-    PART_HEAD,
-    PART_CHUNK_HEAD,
+    PART_HEADER,
+    PART_CHUNK_HEADER,
     PART_CHUNK,
     PART_END,
     PART_NOTHING, /* nothing may follow */
 };
 
 struct backup_reader {
-    enum status (*image_cb)(void *ctx, struct slice image);
+    enum status (*snapshot_cb)(void *ctx, struct slice snapshot);
     void *ctx;
     enum status status; /* the first failure, which stays */
     enum part part;
@@ -34,22 +34,23 @@ struct backup_reader {
     uint64_t chunk;  /* its number */
     uint64_t left;   /* bytes of the image still to come */
     uint32_t crc;    /* of the file so far */
-    uint32_t image_crc;
+    uint32_t snapshot_crc;
     uint32_t chunk_bytes;
-    uint8_t chunk_head[IMAGE_CHUNK_HEAD];
+    uint8_t chunk_header[SNAPSHOT_CHUNK_HEADER];
     struct bytes pending; /* of the present part */
     struct backup_info info;
     struct backup_counts counts;
-    char why[BACKUP_WHY_BYTES];
+    char reason[BACKUP_REASON_BYTES];
 };
 
 /* --- writing --- */
 
 uint64_t
-backup_file_bytes(uint64_t image_bytes)
+backup_file_bytes(uint64_t snapshot_bytes)
 {
-    uint64_t chunks = (image_bytes + IMAGE_CHUNK_BYTES - 1) / IMAGE_CHUNK_BYTES;
-    return BACKUP_HEAD_BYTES + chunks * IMAGE_CHUNK_HEAD + image_bytes +
+    uint64_t chunks =
+        (snapshot_bytes + SNAPSHOT_CHUNK_BYTES - 1) / SNAPSHOT_CHUNK_BYTES;
+    return BACKUP_HEADER_BYTES + chunks * SNAPSHOT_CHUNK_HEADER + snapshot_bytes +
            BACKUP_END_BYTES;
 }
 
@@ -61,54 +62,54 @@ count_bytes(struct backup_writer *w, const struct bytes *out, size_t from)
 }
 
 void
-backup_put_head(struct backup_writer *w,
-                const struct backup_info *info,
-                struct bytes *out)
+backup_put_header(struct backup_writer *w,
+                  const struct backup_info *info,
+                  struct bytes *out)
 {
     size_t from = out->size;
     *w = (struct backup_writer){0};
-    bytes_put(out, HEAD_MAGIC, MAGIC_BYTES);
+    bytes_put(out, HEADER_MAGIC, MAGIC_BYTES);
     bytes_put_u32(out, FILE_VERSION);
-    bytes_put_u32(out, IMAGE_CHUNK_BYTES);
+    bytes_put_u32(out, SNAPSHOT_CHUNK_BYTES);
     bytes_put(out, info->cluster_id, sizeof info->cluster_id);
     bytes_put_u64(out, info->node_id);
     bytes_put_u64(out, info->index);
     bytes_put_u64(out, info->term);
-    bytes_put_u64(out, info->chain);
+    bytes_put_u64(out, info->applied_hash);
     bytes_put_u64(out, info->time_ms);
-    bytes_put_u64(out, info->image_bytes);
-    bytes_put_u32(out, info->image_crc);
+    bytes_put_u64(out, info->snapshot_bytes);
+    bytes_put_u32(out, info->snapshot_crc);
     bytes_put_u32(out, info->has_archives);
     bytes_put(out, info->queue, NAME_BEGIN);
     bytes_put(out, info->version, sizeof info->version);
     bytes_put(out, info->queue + NAME_BEGIN, sizeof info->queue - NAME_BEGIN);
-    size_t zeros = BACKUP_HEAD_BYTES - 4 - (out->size - from);
+    size_t zeros = BACKUP_HEADER_BYTES - 4 - (out->size - from);
     memset(bytes_extend(out, zeros), 0, zeros);
-    bytes_put_u32(out, crc32c(0, out->data + from, BACKUP_HEAD_BYTES - 4));
+    bytes_put_u32(out, crc32c(0, out->data + from, BACKUP_HEADER_BYTES - 4));
     count_bytes(w, out, from);
 }
 
 /* Keeps the last bytes of the image: its end, with the counts. */
 static void
-keep_tail(struct backup_writer *w, struct slice image)
+keep_tail(struct backup_writer *w, struct slice snapshot)
 {
     size_t size = sizeof w->tail;
-    if (image.size < size) {
-        memmove(w->tail, w->tail + image.size, size - image.size);
-        size = image.size;
+    if (snapshot.size < size) {
+        memmove(w->tail, w->tail + snapshot.size, size - snapshot.size);
+        size = snapshot.size;
     }
-    memcpy(w->tail + sizeof w->tail - size, slice_end(image) - size, size);
+    memcpy(w->tail + sizeof w->tail - size, slice_end(snapshot) - size, size);
 }
 
 void
-backup_put_chunk(struct backup_writer *w, struct slice image, struct bytes *out)
+backup_put_chunk(struct backup_writer *w, struct slice snapshot, struct bytes *out)
 {
     size_t from = out->size;
-    assert(image.size > 0 && image.size <= IMAGE_CHUNK_BYTES);
-    image_chunk_put(bytes_extend(out, IMAGE_CHUNK_HEAD), w->chunk, image.data,
-                    (uint32_t)image.size);
-    bytes_put_slice(out, image);
-    keep_tail(w, image);
+    assert(snapshot.size > 0 && snapshot.size <= SNAPSHOT_CHUNK_BYTES);
+    snapshot_chunk_put(bytes_extend(out, SNAPSHOT_CHUNK_HEADER), w->chunk,
+                       snapshot.data, (uint32_t)snapshot.size);
+    bytes_put_slice(out, snapshot);
+    keep_tail(w, snapshot);
     w->chunk++;
     count_bytes(w, out, from);
 }
@@ -128,10 +129,11 @@ backup_put_end(struct backup_writer *w, struct bytes *out)
 /* --- reading --- */
 
 struct backup_reader *
-backup_reader_new(enum status (*image_cb)(void *ctx, struct slice image), void *ctx)
+backup_reader_new(enum status (*snapshot_cb)(void *ctx, struct slice snapshot),
+                  void *ctx)
 {
     struct backup_reader *r = mem_calloc(1, sizeof *r);
-    r->image_cb = image_cb;
+    r->snapshot_cb = snapshot_cb;
     r->ctx = ctx;
     return r;
 }
@@ -148,7 +150,7 @@ backup_reader_free(struct backup_reader *r)
 static enum status
 fail(struct backup_reader *r, enum status st, const char *what)
 {
-    (void)snprintf(r->why, sizeof r->why, "at offset %llu: %s",
+    (void)snprintf(r->reason, sizeof r->reason, "at offset %llu: %s",
                    (unsigned long long)r->offset, what);
     r->status = st;
     return st;
@@ -171,14 +173,14 @@ is_text(const char *field, size_t size)
 }
 
 static enum status
-take_head(struct backup_reader *r, struct slice s)
+take_header(struct backup_reader *r, struct slice s)
 {
     struct reader in = reader_of(s);
     struct backup_info *i = &r->info;
-    if (memcmp(s.data, HEAD_MAGIC, MAGIC_BYTES) != 0)
+    if (memcmp(s.data, HEADER_MAGIC, MAGIC_BYTES) != 0)
         return fail(r, ST_CORRUPT, "this is no backup of Holdfast");
-    if (get_u32(s.data + BACKUP_HEAD_BYTES - 4) !=
-        crc32c(0, s.data, BACKUP_HEAD_BYTES - 4))
+    if (get_u32(s.data + BACKUP_HEADER_BYTES - 4) !=
+        crc32c(0, s.data, BACKUP_HEADER_BYTES - 4))
         return fail(r, ST_CORRUPT, "the head is damaged");
     (void)read_slice(&in, MAGIC_BYTES);
     uint32_t version = read_u32(&in);
@@ -186,16 +188,16 @@ take_head(struct backup_reader *r, struct slice s)
         return fail(r, ST_VERSION,
                     "written by a pre-release version of Holdfast, whose backups this "
                     "version cannot read");
-    if (version > FILE_VERSION || read_u32(&in) != IMAGE_CHUNK_BYTES)
+    if (version > FILE_VERSION || read_u32(&in) != SNAPSHOT_CHUNK_BYTES)
         return fail(r, ST_VERSION, "written by a newer version");
     read_copy(&in, i->cluster_id, sizeof i->cluster_id);
     i->node_id = read_u64(&in);
     i->index = read_u64(&in);
     i->term = read_u64(&in);
-    i->chain = read_u64(&in);
+    i->applied_hash = read_u64(&in);
     i->time_ms = read_u64(&in);
-    i->image_bytes = read_u64(&in);
-    i->image_crc = read_u32(&in);
+    i->snapshot_bytes = read_u64(&in);
+    i->snapshot_crc = read_u32(&in);
     uint32_t archives = read_u32(&in);
     i->has_archives = archives == 1;
     read_copy(&in, i->queue, NAME_BEGIN);
@@ -205,18 +207,18 @@ take_head(struct backup_reader *r, struct slice s)
     if (archives > 1 || !is_zero(rest) || !is_text(i->queue, sizeof i->queue) ||
         !is_text(i->version, sizeof i->version) || i->index == 0 || i->term == 0 ||
         i->index >= UINT64_C(1) << 62 || i->term >= UINT64_C(1) << 62 ||
-        i->image_bytes < sizeof r->counts || i->image_bytes > IMAGE_BYTES_MAX)
+        i->snapshot_bytes < sizeof r->counts || i->snapshot_bytes > SNAPSHOT_BYTES_MAX)
         return fail(r, ST_CORRUPT, "the head says what cannot be");
-    r->left = i->image_bytes;
-    r->part = PART_CHUNK_HEAD;
+    r->left = i->snapshot_bytes;
+    r->part = PART_CHUNK_HEADER;
     return ST_OK;
 }
 
 static enum status
-take_chunk_head(struct backup_reader *r, struct slice s)
+take_chunk_header(struct backup_reader *r, struct slice s)
 {
-    uint64_t want = r->left < IMAGE_CHUNK_BYTES ? r->left : IMAGE_CHUNK_BYTES;
-    memcpy(r->chunk_head, s.data, sizeof r->chunk_head);
+    uint64_t want = r->left < SNAPSHOT_CHUNK_BYTES ? r->left : SNAPSHOT_CHUNK_BYTES;
+    memcpy(r->chunk_header, s.data, sizeof r->chunk_header);
     r->chunk_bytes = get_u32(s.data);
     if (r->chunk_bytes != want)
         return fail(r, ST_CORRUPT, "damaged: a piece of another size is due here");
@@ -227,15 +229,15 @@ take_chunk_head(struct backup_reader *r, struct slice s)
 static enum status
 take_chunk(struct backup_reader *r, struct slice s)
 {
-    if (!image_chunk_check(r->chunk_head, r->chunk, s.data, r->chunk_bytes))
+    if (!snapshot_chunk_check(r->chunk_header, r->chunk, s.data, r->chunk_bytes))
         return fail(r, ST_CORRUPT, "damaged: not what its checksum says");
-    r->image_crc = crc32c(r->image_crc, s.data, s.size);
-    enum status st = r->image_cb(r->ctx, s);
+    r->snapshot_crc = crc32c(r->snapshot_crc, s.data, s.size);
+    enum status st = r->snapshot_cb(r->ctx, s);
     if (st != ST_OK)
         return fail(r, st, "the image in it cannot be read from here on");
     r->chunk++;
     r->left -= s.size;
-    r->part = r->left > 0 ? PART_CHUNK_HEAD : PART_END;
+    r->part = r->left > 0 ? PART_CHUNK_HEADER : PART_END;
     return ST_OK;
 }
 
@@ -256,7 +258,7 @@ take_end(struct backup_reader *r, struct slice s)
     c->messages = read_u64(&in);
     c->digest = read_u64(&in);
     if (size != r->offset + BACKUP_END_BYTES || read_u32(&in) != r->crc ||
-        r->image_crc != r->info.image_crc)
+        r->snapshot_crc != r->info.snapshot_crc)
         return fail(r, ST_CORRUPT, "the end is not that of this file");
     r->part = PART_NOTHING;
     return ST_OK;
@@ -266,10 +268,10 @@ static size_t
 part_size(const struct backup_reader *r)
 {
     switch (r->part) {
-    case PART_HEAD:
-        return BACKUP_HEAD_BYTES;
-    case PART_CHUNK_HEAD:
-        return IMAGE_CHUNK_HEAD;
+    case PART_HEADER:
+        return BACKUP_HEADER_BYTES;
+    case PART_CHUNK_HEADER:
+        return SNAPSHOT_CHUNK_HEADER;
     case PART_CHUNK:
         return r->chunk_bytes;
     case PART_END:
@@ -285,11 +287,11 @@ take_part(struct backup_reader *r, struct slice s)
 {
     enum status st = ST_CORRUPT;
     switch (r->part) {
-    case PART_HEAD:
-        st = take_head(r, s);
+    case PART_HEADER:
+        st = take_header(r, s);
         break;
-    case PART_CHUNK_HEAD:
-        st = take_chunk_head(r, s);
+    case PART_CHUNK_HEADER:
+        st = take_chunk_header(r, s);
         break;
     case PART_CHUNK:
         st = take_chunk(r, s);
@@ -306,24 +308,24 @@ take_part(struct backup_reader *r, struct slice s)
 }
 
 enum status
-backup_reader_feed(struct backup_reader *r, struct slice piece)
+backup_reader_feed(struct backup_reader *r, struct slice chunk)
 {
-    while (r->status == ST_OK && piece.size > 0) { /* bound: the piece */
+    while (r->status == ST_OK && chunk.size > 0) { /* bound: the piece */
         size_t size = part_size(r);
         if (size == 0)
             return fail(r, ST_CORRUPT, "something follows the end");
         size_t lacks = size - r->pending.size;
-        size_t part = piece.size < lacks ? piece.size : lacks;
+        size_t part = chunk.size < lacks ? chunk.size : lacks;
         if (r->pending.size == 0 && part == size) {
-            (void)take_part(r, slice_of(piece.data, size));
+            (void)take_part(r, slice_of(chunk.data, size));
         } else {
-            bytes_put(&r->pending, piece.data, part);
+            bytes_put(&r->pending, chunk.data, part);
             if (r->pending.size == size) {
                 (void)take_part(r, slice_of(r->pending.data, size));
                 bytes_clear(&r->pending);
             }
         }
-        piece = slice_of(piece.data + part, piece.size - part);
+        chunk = slice_of(chunk.data + part, chunk.size - part);
     }
     return r->status;
 }
@@ -340,7 +342,7 @@ backup_reader_finish(struct backup_reader *r)
 const struct backup_info *
 backup_reader_info(const struct backup_reader *r)
 {
-    return r->part == PART_HEAD ? NULL : &r->info;
+    return r->part == PART_HEADER ? NULL : &r->info;
 }
 
 const struct backup_counts *
@@ -350,7 +352,7 @@ backup_reader_counts(const struct backup_reader *r)
 }
 
 const char *
-backup_reader_why(const struct backup_reader *r)
+backup_reader_error(const struct backup_reader *r)
 {
-    return r->why;
+    return r->reason;
 }

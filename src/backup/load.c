@@ -41,9 +41,9 @@ backup_fail(const struct backup_options *o, int code, const char *format, ...)
 /* --- reading --- */
 
 static enum status
-feed_cb(void *ctx, struct slice image)
+feed_cb(void *ctx, struct slice snapshot)
 {
-    enum status st = image_loader_feed(ctx, image);
+    enum status st = snapshot_loader_feed(ctx, snapshot);
     mem_load_step();
     return st;
 }
@@ -53,15 +53,15 @@ static int
 read_file(const struct backup_options *o,
           FILE *file,
           struct backup_reader *r,
-          const struct image_loader *loader)
+          const struct snapshot_loader *loader)
 {
     uint8_t *buffer = mem_alloc(READ_BYTES);
     enum status st = ST_OK;
     size_t n = 1;
     for (uint64_t at = 0; st == ST_OK && n > 0; at += n) { /* bound: the file */
         const struct backup_info *info = backup_reader_info(r);
-        uint64_t end =
-            info == NULL ? BACKUP_HEAD_BYTES : backup_file_bytes(info->image_bytes);
+        uint64_t end = info == NULL ? BACKUP_HEADER_BYTES
+                                    : backup_file_bytes(info->snapshot_bytes);
         n = fread(buffer, 1, end - at < READ_BYTES ? (size_t)(end - at) : READ_BYTES,
                   file);
         st = backup_reader_feed(r, slice_of(buffer, n));
@@ -74,15 +74,15 @@ read_file(const struct backup_options *o,
         st = backup_reader_finish(r);
     if (st == ST_VERSION && backup_reader_info(r) != NULL)
         return backup_fail(o, EXIT_FAILED, "%s: %s", backup_name(o),
-                           image_loader_needs(loader));
+                           snapshot_loader_needs(loader));
     if (st != ST_OK)
         return backup_fail(o, EXIT_FAILED, "%s: %s", backup_name(o),
-                           backup_reader_why(r));
+                           backup_reader_error(r));
     return EXIT_DONE;
 }
 
 static int
-check_state(const struct backup_options *o, const struct loaded *l)
+check_state(const struct backup_options *o, const struct loaded_backup *l)
 {
     char fault[STATE_FAULT_BYTES];
     bool is_valid = state_check(l->state, fault) && state_check_ranges(l->state, fault);
@@ -100,25 +100,25 @@ check_state(const struct backup_options *o, const struct loaded *l)
 }
 
 int
-backup_load(const struct backup_options *o, struct loaded *ret_loaded)
+backup_load(const struct backup_options *o, struct loaded_backup *ret_loaded)
 {
-    struct loaded l = {.file = fopen(o->file, "rbe")};
+    struct loaded_backup l = {.file = fopen(o->file, "rbe")};
     if (l.file == NULL)
         return backup_fail(o, errno == ENOENT ? EXIT_NOT_FOUND : EXIT_FAILED, "%s: %s",
                            backup_name(o), strerror(errno));
     mem_load_begin();
-    struct image_loader *loader = image_loader_new();
+    struct snapshot_loader *loader = snapshot_loader_new();
     struct backup_reader *r = backup_reader_new(feed_cb, loader);
     int code = read_file(o, l.file, r, loader);
     if (code == EXIT_DONE) {
         l.info = *backup_reader_info(r);
         l.counts = *backup_reader_counts(r);
-        l.file_bytes = backup_file_bytes(l.info.image_bytes);
-        if (image_loader_finish(loader, &l.state) != ST_OK)
+        l.file_bytes = backup_file_bytes(l.info.snapshot_bytes);
+        if (snapshot_loader_finish(loader, &l.state) != ST_OK)
             code = backup_fail(o, EXIT_FAILED, "%s: the image in it is not whole",
                                backup_name(o));
     } else {
-        image_loader_free(loader);
+        snapshot_loader_free(loader);
     }
     mem_load_end();
     backup_reader_free(r);
@@ -134,7 +134,7 @@ backup_load(const struct backup_options *o, struct loaded *ret_loaded)
 }
 
 void
-backup_unload(struct loaded *l)
+backup_unload(struct loaded_backup *l)
 {
     state_free(l->state);
     bytes_fini(&l->carried);
@@ -150,7 +150,7 @@ belongs_to(const struct state *s, const struct queue *q, const struct queue *kep
 }
 
 int
-backup_keep_queue(const struct backup_options *o, struct loaded *l)
+backup_keep_queue(const struct backup_options *o, struct loaded_backup *l)
 {
     struct state *s = l->state;
     if (o->queue == NULL)
@@ -165,13 +165,14 @@ backup_keep_queue(const struct backup_options *o, struct loaded *l)
         node = node->prev;
         struct record record = {.type = RECORD_QUEUE_DELETE, .queue = q->number};
         if (!belongs_to(s, q, kept))
-            state_apply_record(s, &record, s->stamp_ms);
+            state_apply_record(s, &record, s->timestamp_ms);
     }
     const struct tree_node *key;
     while ((key = tree_first(&s->access)) != NULL) {
         struct record record = {.type = RECORD_ACCESS_DELETE};
-        record.access = CONTAINER_OF(key, const struct kept_access, in_access)->fields;
-        state_apply_record(s, &record, s->stamp_ms);
+        record.access =
+            CONTAINER_OF(key, const struct stored_access, in_access)->fields;
+        state_apply_record(s, &record, s->timestamp_ms);
     }
     memset(l->info.queue, 0, sizeof l->info.queue);
     (void)snprintf(l->info.queue, sizeof l->info.queue, "%s", o->queue);
@@ -179,20 +180,20 @@ backup_keep_queue(const struct backup_options *o, struct loaded *l)
 }
 
 int
-backup_each_piece(struct state *s, int (*put)(void *ctx, struct slice piece), void *ctx)
+backup_each_chunk(struct state *s, int (*put)(void *ctx, struct slice chunk), void *ctx)
 {
-    struct image *image = image_begin(s);
+    struct snapshot *snapshot = snapshot_begin(s);
     int code = 0;
-    while (code == 0 && !image_is_done(image)) { /* bound: the state */
-        struct blob *piece;
-        image_step(image, STEP_OBJECTS);
-        while ((piece = image_next(image)) != NULL) {
+    while (code == 0 && !snapshot_is_done(snapshot)) { /* bound: the state */
+        struct blob *chunk;
+        snapshot_step(snapshot, STEP_OBJECTS);
+        while ((chunk = snapshot_next(snapshot)) != NULL) {
             if (code == 0)
-                code = put(ctx, blob_slice(piece));
-            blob_put(piece);
+                code = put(ctx, blob_slice(chunk));
+            blob_put(chunk);
         }
     }
-    image_end(image);
+    snapshot_end(snapshot);
     return code;
 }
 
@@ -205,7 +206,7 @@ backup_count(const struct state *s)
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         t.messages += q->counts.messages;
-        t.held += q->counts.held;
+        t.held += q->counts.in_flight;
         t.dead += q->counts.dead;
         t.saved_sessions += q->counts.saved_sessions;
     }
@@ -220,7 +221,7 @@ backup_hex(const uint8_t *bytes, size_t size, char *out)
 }
 
 static void
-put_queues(struct json_writer *w, const struct loaded *l)
+put_queues(struct json_writer *w, const struct loaded_backup *l)
 {
     json_array_begin(w, "queues");
     LIST_FOREACH (node, &l->state->queues) {
@@ -228,7 +229,7 @@ put_queues(struct json_writer *w, const struct loaded *l)
         json_object_begin(w, NULL);
         json_put_string(w, "queue", q->name);
         json_put_u64(w, "messages", q->counts.messages);
-        json_put_u64(w, "held", q->counts.held);
+        json_put_u64(w, "held", q->counts.in_flight);
         json_put_u64(w, "dead_letter", q->counts.dead);
         json_put_u64(w, "saved_sessions", q->counts.saved_sessions);
         if (q->topic != NULL)
@@ -240,7 +241,7 @@ put_queues(struct json_writer *w, const struct loaded *l)
 
 void
 backup_print_json(const struct backup_options *o,
-                  const struct loaded *l,
+                  const struct loaded_backup *l,
                   const char *origin)
 {
     char cluster[33];

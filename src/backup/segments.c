@@ -16,11 +16,11 @@ struct carried {
 };
 
 struct reading {
-    struct loaded *loaded;
+    struct loaded_backup *loaded;
     FILE *file;
     struct bytes bytes; /* what was read last */
     struct segment_name last;
-    char why[BACKUP_WHY_BYTES];
+    char reason[BACKUP_REASON_BYTES];
 };
 
 static const char *
@@ -38,7 +38,7 @@ read_next(struct reading *r, size_t size)
 static const char *
 take_segment(struct reading *r, const struct listed_segment *s)
 {
-    struct loaded *l = r->loaded;
+    struct loaded_backup *l = r->loaded;
     const struct queue *q = state_queue(l->state, s->name.topic);
     const struct archive_segment *wanted =
         q == NULL || q->topic == NULL ? NULL
@@ -50,9 +50,9 @@ take_segment(struct reading *r, const struct listed_segment *s)
     if (crc32c(0, r->bytes.data, s->size_bytes) != s->crc) {
         segment_name_format(s->name, file);
         (void)snprintf(
-            r->why, sizeof r->why,
+            r->reason, sizeof r->reason,
             "the segment %s is damaged, here or on the node (archive verify)", file);
-        return r->why;
+        return r->reason;
     }
     if (wanted == NULL)
         return NULL;
@@ -70,35 +70,35 @@ static const char *
 read_all(struct reading *r, bool is_required)
 {
     uint32_t count = 0;
-    const char *why = read_next(r, BACKUP_ARCHIVE_HEAD_BYTES);
+    const char *reason = read_next(r, BACKUP_ARCHIVE_HEADER_BYTES);
     if (r->bytes.size == 0 && feof(r->file))
-        return is_required ? why : NULL;
-    if (why != NULL || !backup_archive_head_get(r->bytes.data, &count))
+        return is_required ? reason : NULL;
+    if (reason != NULL || !backup_archive_header_get(r->bytes.data, &count))
         return "something follows the end that is no archive";
     for (; count > 0; count--) {
         struct listed_segment s;
-        if ((why = read_next(r, BACKUP_SEGMENT_HEAD_BYTES)) != NULL)
-            return why;
-        if (!backup_segment_head_get(r->bytes.data, &s))
+        if ((reason = read_next(r, BACKUP_SEGMENT_HEADER_BYTES)) != NULL)
+            return reason;
+        if (!backup_segment_header_get(r->bytes.data, &s))
             return "the head of a segment is damaged";
-        if ((why = read_next(r, s.size_bytes)) != NULL ||
-            (s.name.topic != 0 && (why = take_segment(r, &s)) != NULL))
-            return why;
+        if ((reason = read_next(r, s.size_bytes)) != NULL ||
+            (s.name.topic != 0 && (reason = take_segment(r, &s)) != NULL))
+            return reason;
     }
     return read_next(r, 1) == NULL ? "something follows the last segment" : NULL;
 }
 
 int
-backup_read_segments(const struct backup_options *o, struct loaded *l)
+backup_read_segments(const struct backup_options *o, struct loaded_backup *l)
 {
     struct reading r = {.loaded = l, .file = l->file};
     /* holdfastctl has a backup cut before it appends the archives. */
-    const char *why = read_all(&r, l->info.has_archives && o->to == NULL);
+    const char *reason = read_all(&r, l->info.has_archives && o->to == NULL);
     bytes_fini(&r.bytes);
-    return why == NULL
+    return reason == NULL
                ? EXIT_DONE
                : backup_fail(o, EXIT_FAILED, "%s: at offset %llu: %s", backup_name(o),
-                             (unsigned long long)l->file_bytes, why);
+                             (unsigned long long)l->file_bytes, reason);
 }
 
 static int
@@ -109,7 +109,7 @@ compare_cb(const void *a, const void *b)
 }
 
 static const struct carried *
-find(const struct loaded *l, const struct queue *q, uint32_t index)
+find(const struct loaded_backup *l, const struct queue *q, uint32_t index)
 {
     const struct segment_name name = {q->number,
                                       q->topic->segments[index].start.position};
@@ -121,7 +121,7 @@ find(const struct loaded *l, const struct queue *q, uint32_t index)
 
 /* An archive has no gaps: it begins after the newest segment that is not there. */
 static uint32_t
-first_carried(const struct loaded *l, const struct queue *q)
+first_carried(const struct loaded_backup *l, const struct queue *q)
 {
     uint32_t first = q->topic->count;
     while (first > 0 && find(l, q, first - 1) != NULL)
@@ -130,7 +130,7 @@ first_carried(const struct loaded *l, const struct queue *q)
 }
 
 uint64_t
-backup_archive_bytes(const struct loaded *l, const struct queue *q)
+backup_archive_bytes(const struct loaded_backup *l, const struct queue *q)
 {
     const struct topic *t = q->topic;
     uint32_t first = first_carried(l, q);
@@ -138,7 +138,7 @@ backup_archive_bytes(const struct loaded *l, const struct queue *q)
 }
 
 static enum status
-copy(const struct loaded *l,
+copy(const struct loaded_backup *l,
      const struct queue *q,
      uint32_t index,
      const struct archive_files *files)
@@ -155,9 +155,9 @@ copy(const struct loaded *l,
 }
 
 int
-backup_restore_segments(const struct backup_options *o, struct loaded *l)
+backup_restore_segments(const struct backup_options *o, struct loaded_backup *l)
 {
-    const struct archive_files files = archive_folder(o->config->data_dir);
+    const struct archive_files files = archive_dir(o->config->data_dir);
     enum status st = ST_OK;
     LIST_FOREACH (node, &l->state->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);

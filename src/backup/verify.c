@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 static void
-print_text(const struct backup_options *o, const struct loaded *l)
+print_text(const struct backup_options *o, const struct loaded_backup *l)
 {
     char cluster[33];
     char when[32] = "";
@@ -44,7 +44,7 @@ print_text(const struct backup_options *o, const struct loaded *l)
         }
         (void)printf("queue %-24s %10llu messages %8llu held %8llu dead\n", q->name,
                      (unsigned long long)q->counts.messages,
-                     (unsigned long long)q->counts.held,
+                     (unsigned long long)q->counts.in_flight,
                      (unsigned long long)q->counts.dead);
     }
 }
@@ -52,7 +52,7 @@ print_text(const struct backup_options *o, const struct loaded *l)
 int
 backup_check(const struct backup_options *options)
 {
-    struct loaded l = {0};
+    struct loaded_backup l = {0};
     int code = backup_load(options, &l);
     if (code != EXIT_DONE)
         return code;
@@ -76,11 +76,11 @@ struct cutter {
 
 /* The first time over, only its size and checksum are wanted: the head has them. */
 static int
-measure(void *ctx, struct slice piece)
+measure(void *ctx, struct slice chunk)
 {
     struct backup_info *info = ctx;
-    info->image_bytes += piece.size;
-    info->image_crc = crc32c(info->image_crc, piece.data, piece.size);
+    info->snapshot_bytes += chunk.size;
+    info->snapshot_crc = crc32c(info->snapshot_crc, chunk.data, chunk.size);
     return 0;
 }
 
@@ -104,20 +104,20 @@ write_out(struct cutter *c)
 }
 
 static int
-put_piece(void *ctx, struct slice piece)
+put_chunk(void *ctx, struct slice chunk)
 {
     struct cutter *c = ctx;
-    backup_put_chunk(&c->writer, piece, &c->out);
+    backup_put_chunk(&c->writer, chunk, &c->out);
     return write_out(c);
 }
 
 static int
 write_cut(struct cutter *c, struct state *s)
 {
-    backup_put_head(&c->writer, c->info, &c->out);
+    backup_put_header(&c->writer, c->info, &c->out);
     int code = write_out(c);
     if (code == 0)
-        code = backup_each_piece(s, put_piece, c);
+        code = backup_each_chunk(s, put_chunk, c);
     if (code == 0) {
         backup_put_end(&c->writer, &c->out);
         code = write_out(c);
@@ -134,20 +134,20 @@ drop_secrets(struct state *s)
 {
     struct tree_node *next = tree_first(&s->access);
     while (next != NULL) {
-        const struct kept_access *key =
-            CONTAINER_OF(next, const struct kept_access, in_access);
+        const struct stored_access *key =
+            CONTAINER_OF(next, const struct stored_access, in_access);
         struct record record = {.type = RECORD_ACCESS_SET};
         record.access.id = key->fields.id;
         record.access.rules = key->fields.rules;
         next = tree_next(next);
-        state_apply_record(s, &record, s->stamp_ms);
+        state_apply_record(s, &record, s->timestamp_ms);
     }
 }
 
 int
-backup_cut(const struct backup_options *options)
+backup_extract(const struct backup_options *options)
 {
-    struct loaded l = {0};
+    struct loaded_backup l = {0};
     int code = backup_load(options, &l);
     if (code != EXIT_DONE)
         return code;
@@ -156,11 +156,11 @@ backup_cut(const struct backup_options *options)
         struct cutter c = {.options = options, .info = &l.info};
         if (options->has_no_secrets)
             drop_secrets(l.state);
-        if (l.file_bytes > backup_file_bytes(l.info.image_bytes))
+        if (l.file_bytes > backup_file_bytes(l.info.snapshot_bytes))
             l.info.has_archives = false; /* they were there, and are not copied */
-        l.info.image_bytes = 0;
-        l.info.image_crc = 0;
-        (void)backup_each_piece(l.state, measure, &l.info);
+        l.info.snapshot_bytes = 0;
+        l.info.snapshot_crc = 0;
+        (void)backup_each_chunk(l.state, measure, &l.info);
         c.fd = open(options->to, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
         if (c.fd < 0)
             code = backup_fail(options, errno == EEXIST ? EXIT_EXISTS : EXIT_FAILED,

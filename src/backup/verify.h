@@ -10,7 +10,7 @@ struct backup_options {
     const char *file;
     const char *name;    /* what it is called where it is shown; NULL: as file */
     const char *queue;   /* this one alone, or NULL */
-    const char *to;      /* backup_cut */
+    const char *to;      /* backup_extract */
     bool has_no_secrets; /* the same: without the secrets of access keys */
     const struct config *config; /* backup_restore */
     bool is_json;
@@ -22,7 +22,7 @@ struct backup_options {
 /* Reads all of it and checks the state in it; says what is in it. */
 int backup_check(const struct backup_options *options);
 /* Writes a backup of the one queue, or without secrets, or both, to a new file. */
-int backup_cut(const struct backup_options *options);
+int backup_extract(const struct backup_options *options);
 /* Makes this node's data directory of it, as the first of a new cluster's. */
 int backup_restore(const struct backup_options *options);
 

@@ -3,12 +3,12 @@
 
 #include <string.h>
 
-#define SECOND_MS   INT64_C(1000)
-#define MINUTE_MS   (60 * SECOND_MS)
-#define HOUR_MS     (60 * MINUTE_MS)
-#define DAY_MS      (24 * HOUR_MS)
-#define DIGITS      "0123456789"
-#define DIGITS_MOST 9 /* of one number */
+#define SECOND_MS  INT64_C(1000)
+#define MINUTE_MS  (60 * SECOND_MS)
+#define HOUR_MS    (60 * MINUTE_MS)
+#define DAY_MS     (24 * HOUR_MS)
+#define DIGITS     "0123456789"
+#define DIGITS_MAX 9 /* of one number */
 
 static bool
 is_leap(uint32_t year)
@@ -54,14 +54,14 @@ expect(struct scan *s, char c)
 
 /* Of exactly so many digits. The result is in the range, also after a mistake. */
 static uint32_t
-take_number(struct scan *s, size_t digits, uint32_t least, uint32_t most)
+take_number(struct scan *s, size_t digits, uint32_t min, uint32_t max)
 {
     uint32_t number = 0;
-    s->is_bad |= digits == 0 || digits > DIGITS_MOST || strspn(s->at, DIGITS) != digits;
+    s->is_bad |= digits == 0 || digits > DIGITS_MAX || strspn(s->at, DIGITS) != digits;
     for (size_t i = 0; i < digits && !s->is_bad; i++)
         number = 10 * number + (uint32_t)(*s->at++ - '0');
-    s->is_bad |= number < least || number > most;
-    return s->is_bad ? least : number;
+    s->is_bad |= number < min || number > max;
+    return s->is_bad ? min : number;
 }
 
 static int64_t

@@ -5,7 +5,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#define PIECE_BYTES 4096
+#define CHUNK_BYTES 4096
 
 enum status
 file_read(const char *path, size_t max_bytes, struct bytes *out)
@@ -14,8 +14,8 @@ file_read(const char *path, size_t max_bytes, struct bytes *out)
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     ssize_t n = fd < 0 ? -1 : 1;
     while (n > 0 && out->size - begin <= max_bytes) { /* bound: max_bytes */
-        bytes_reserve(out, PIECE_BYTES);
-        n = read(fd, out->data + out->size, PIECE_BYTES);
+        bytes_reserve(out, CHUNK_BYTES);
+        n = read(fd, out->data + out->size, CHUNK_BYTES);
         if (n > 0)
             out->size += (size_t)n;
     }
@@ -42,19 +42,19 @@ write_all(int fd, struct slice text)
 }
 
 enum status
-file_make(const char *path, struct slice text)
+file_create(const char *path, struct slice text)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return errno == EEXIST ? ST_EXISTS : ST_IO;
-    bool is_good = write_all(fd, text);
+    bool is_valid = write_all(fd, text);
     int error = errno;
-    if (close(fd) != 0 && is_good) {
-        is_good = false;
+    if (close(fd) != 0 && is_valid) {
+        is_valid = false;
         error = errno;
     }
-    if (!is_good)
+    if (!is_valid)
         (void)unlink(path); /* ours: there was nothing */
     errno = error;
-    return is_good ? ST_OK : ST_IO;
+    return is_valid ? ST_OK : ST_IO;
 }

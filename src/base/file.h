@@ -8,6 +8,6 @@
 enum status file_read(const char *path, size_t max_bytes, struct bytes *out) MUST_USE;
 /* Makes it, for its owner alone (0600), and durable. ST_EXISTS: there is something,
  * which stays; ST_IO: errno says why, and nothing is left behind. */
-enum status file_make(const char *path, struct slice text) MUST_USE;
+enum status file_create(const char *path, struct slice text) MUST_USE;
 
 #endif

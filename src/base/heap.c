@@ -56,14 +56,14 @@ sift_down(struct heap *h, size_t index, struct heap_node *node)
         if (child >= h->count)
             break;
         size_t end = child + FAN_OUT < h->count ? child + FAN_OUT : h->count;
-        size_t least = child;
+        size_t min = child;
         for (child++; child < end; child++)
-            if (h->nodes[child]->at < h->nodes[least]->at)
-                least = child;
-        if (node->at <= h->nodes[least]->at)
+            if (h->nodes[child]->at < h->nodes[min]->at)
+                min = child;
+        if (node->at <= h->nodes[min]->at)
             break;
-        place(h, index, h->nodes[least]);
-        index = least;
+        place(h, index, h->nodes[min]);
+        index = min;
     }
     place(h, index, node);
 }

@@ -54,7 +54,7 @@ json_object_fini(struct json_object *o)
 /* How deep yajl is, and was at most. */
 struct depth {
     size_t now;
-    size_t most;
+    size_t max;
 };
 
 static int
@@ -62,8 +62,8 @@ open_level_cb(void *context)
 {
     struct depth *d = context;
     d->now++;
-    if (d->now > d->most)
-        d->most = d->now;
+    if (d->now > d->max)
+        d->max = d->now;
     return 1;
 }
 
@@ -121,7 +121,7 @@ take_nested(struct scan *s, struct json_value *ret)
         return false;
     ret->raw = slice_of(s->in.at, size);
     ret->type = *s->in.at == '{' ? JSON_OBJECT : JSON_ARRAY;
-    ret->is_too_deep = depth.most + 1 > JSON_DEPTH_MAX;
+    ret->is_too_deep = depth.max + 1 > JSON_DEPTH_MAX;
     s->in.at += size;
     return true;
 }
@@ -131,7 +131,7 @@ take_value(struct scan *s, struct json_value *ret)
 {
     if (s->in.at < s->in.end && (*s->in.at == '{' || *s->in.at == '['))
         return take_nested(s, ret);
-    return json_take_scalar(&s->in, ret);
+    return json_parse_scalar(&s->in, ret);
 }
 
 /* Keeps a member, while there is room. A key with escapes goes into keys, whose memory
@@ -163,10 +163,10 @@ take_member(struct scan *s)
 {
     struct json_value key = {0};
     struct json_value value = {0};
-    if (!json_take(&s->in, '"') || !json_take_string(&s->in, &key))
+    if (!json_accept(&s->in, '"') || !json_parse_string(&s->in, &key))
         return false;
     json_skip_space(&s->in);
-    if (!json_take(&s->in, ':'))
+    if (!json_accept(&s->in, ':'))
         return false;
     json_skip_space(&s->in);
     if (!take_value(s, &value))
@@ -181,14 +181,14 @@ static bool
 take_members(struct scan *s)
 {
     json_skip_space(&s->in);
-    if (json_take(&s->in, '}'))
+    if (json_accept(&s->in, '}'))
         return true;
     for (;;) {
         if (!take_member(s))
             return false;
-        if (json_take(&s->in, '}'))
+        if (json_accept(&s->in, '}'))
             return true;
-        if (!json_take(&s->in, ','))
+        if (!json_accept(&s->in, ','))
             return false;
         json_skip_space(&s->in);
     }
@@ -224,7 +224,7 @@ parse(struct scan *s)
 {
     struct json_value other = {0};
     json_skip_space(&s->in);
-    bool is_object = json_take(&s->in, '{');
+    bool is_object = json_accept(&s->in, '{');
     if (is_object ? !take_members(s) : !take_value(s, &other))
         return JSON_NOT_JSON;
     json_skip_space(&s->in);

@@ -59,7 +59,7 @@ const struct json_member *json_find(const struct json_object *o, const char *key
 
 /* A whole number written in any way (1, 1.0, 1e0, 10e-1, -0): exact, within int64;
  * ST_INVALID for fractions and what is no number, ST_RANGE for what does not fit. */
-enum status json_whole(struct slice number_text, int64_t *ret_value) MUST_USE;
+enum status json_integer(struct slice number_text, int64_t *ret_value) MUST_USE;
 /* Only plain integers: -?(0|[1-9][0-9]*); else ST_INVALID. */
 enum status json_plain_integer(struct slice number_text, int64_t *ret_value) MUST_USE;
 

@@ -30,7 +30,7 @@ json_skip_space(struct json_lexer *l)
 
 /* Takes c when it is next. */
 static inline bool
-json_take(struct json_lexer *l, uint8_t c)
+json_accept(struct json_lexer *l, uint8_t c)
 {
     if (l->at == l->end || *l->at != c)
         return false;
@@ -45,7 +45,7 @@ json_is_hex(uint8_t c)
 }
 
 static inline bool
-json_take_hex4(struct json_lexer *l)
+json_parse_hex4(struct json_lexer *l)
 {
     if (l->end - l->at < 4)
         return false;
@@ -57,7 +57,7 @@ json_take_hex4(struct json_lexer *l)
 
 /* The backslash is taken. */
 static inline bool
-json_take_escape(struct json_lexer *l)
+json_parse_escape(struct json_lexer *l)
 {
     if (l->at == l->end)
         return false;
@@ -72,7 +72,7 @@ json_take_escape(struct json_lexer *l)
     case 't':
         return true;
     case 'u':
-        return json_take_hex4(l);
+        return json_parse_hex4(l);
     default:
         return false;
     }
@@ -80,15 +80,15 @@ json_take_escape(struct json_lexer *l)
 
 /* The opening quote is taken. */
 static inline bool
-json_take_string(struct json_lexer *l, struct json_value *ret)
+json_parse_string(struct json_lexer *l, struct json_value *ret)
 {
     const uint8_t *begin = l->at;
     bool has_escape = false;
     for (;;) {
         l->at += json_plain_size(slice_of(l->at, (size_t)(l->end - l->at)));
-        if (json_take(l, '"'))
+        if (json_accept(l, '"'))
             break;
-        if (!json_take(l, '\\') || !json_take_escape(l))
+        if (!json_accept(l, '\\') || !json_parse_escape(l))
             return false; /* also the end, or a control character */
         has_escape = true;
     }
@@ -99,7 +99,7 @@ json_take_string(struct json_lexer *l, struct json_value *ret)
 }
 
 static inline bool
-json_take_number(struct json_lexer *l, struct json_value *ret)
+json_parse_number(struct json_lexer *l, struct json_value *ret)
 {
     size_t size = json_number_size(slice_of(l->at, (size_t)(l->end - l->at)));
     ret->raw = slice_of(l->at, size);
@@ -109,10 +109,10 @@ json_take_number(struct json_lexer *l, struct json_value *ret)
 }
 
 static inline bool
-json_take_word(struct json_lexer *l,
-               const char *word,
-               enum json_type type,
-               struct json_value *ret)
+json_parse_keyword(struct json_lexer *l,
+                   const char *word,
+                   enum json_type type,
+                   struct json_value *ret)
 {
     size_t size = strlen(word);
     if ((size_t)(l->end - l->at) < size || memcmp(l->at, word, size) != 0)
@@ -125,22 +125,22 @@ json_take_word(struct json_lexer *l,
 
 /* Anything but an object or an array. */
 static inline bool
-json_take_scalar(struct json_lexer *l, struct json_value *ret)
+json_parse_scalar(struct json_lexer *l, struct json_value *ret)
 {
     if (l->at == l->end)
         return false;
     switch (*l->at) {
     case '"':
         l->at++;
-        return json_take_string(l, ret);
+        return json_parse_string(l, ret);
     case 't':
-        return json_take_word(l, "true", JSON_TRUE, ret);
+        return json_parse_keyword(l, "true", JSON_TRUE, ret);
     case 'f':
-        return json_take_word(l, "false", JSON_FALSE, ret);
+        return json_parse_keyword(l, "false", JSON_FALSE, ret);
     case 'n':
-        return json_take_word(l, "null", JSON_NULL, ret);
+        return json_parse_keyword(l, "null", JSON_NULL, ret);
     default:
-        return json_take_number(l, ret);
+        return json_parse_number(l, ret);
     }
 }
 

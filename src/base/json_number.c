@@ -115,7 +115,7 @@ read_decimal(struct slice text)
 }
 
 enum status
-json_whole(struct slice number_text, int64_t *ret_value)
+json_integer(struct slice number_text, int64_t *ret_value)
 {
     size_t size = number_text.size;
     if (size == 0 || json_number_size(number_text) != size)
@@ -144,5 +144,5 @@ json_plain_integer(struct slice number_text, int64_t *ret_value)
     for (size_t i = 0; i < number_text.size; i++)
         if (!is_digit(number_text.data[i]) && number_text.data[i] != '-')
             return ST_INVALID;
-    return json_whole(number_text, ret_value);
+    return json_integer(number_text, ret_value);
 }

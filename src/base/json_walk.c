@@ -39,12 +39,12 @@ static bool
 take_key(struct json_lexer *in, struct json_item *item)
 {
     struct json_value key = {0};
-    if (!json_take(in, '"') || !json_take_string(in, &key))
+    if (!json_accept(in, '"') || !json_parse_string(in, &key))
         return false;
     item->key = key.raw;
     item->has_escaped_key = key.has_escape;
     json_skip_space(in);
-    if (!json_take(in, ':'))
+    if (!json_accept(in, ':'))
         return false;
     json_skip_space(in);
     return true;
@@ -54,21 +54,21 @@ static bool
 take_item(struct json_walk *w, struct json_lexer *in, struct json_item *item)
 {
     if (w->depth > 0) {
-        if (!w->is_first && !json_take(in, ','))
+        if (!w->is_first && !json_accept(in, ','))
             return false;
         json_skip_space(in);
         if (is_in_object(w) && !take_key(in, item))
             return false;
     }
     w->is_first = false;
-    if (json_take(in, '{'))
+    if (json_accept(in, '{'))
         item->type = JSON_OBJECT;
-    else if (json_take(in, '['))
+    else if (json_accept(in, '['))
         item->type = JSON_ARRAY;
     if (item->type != JSON_NULL)
         return open_level(w, item->type);
     struct json_value value = {0};
-    if (!json_take_scalar(in, &value))
+    if (!json_parse_scalar(in, &value))
         return false;
     item->raw = value.raw;
     item->type = value.type;
@@ -83,7 +83,7 @@ json_walk_next(struct json_walk *w, struct json_item *ret_item)
         return false;
     struct json_lexer in = {w->at, w->end};
     json_skip_space(&in);
-    if (w->depth > 0 && json_take(&in, is_in_object(w) ? '}' : ']')) {
+    if (w->depth > 0 && json_accept(&in, is_in_object(w) ? '}' : ']')) {
         w->depth--;
         w->is_first = false;
         w->at = in.at;

@@ -15,11 +15,11 @@
 #define LIMIT_MESSAGES       1000000
 
 /* What the pull API adds. */
-#define LIMIT_LATER_SECS    604800 /* delays and retries */
-#define LIMIT_LEASE_SECS    43200
-#define LIMIT_WAIT_SECS     30 /* for messages to receive */
+#define LIMIT_RETRY_DELAY_SECS 604800 /* delays and retries */
+#define LIMIT_LEASE_SECS       43200
+#define LIMIT_WAIT_SECS        30 /* for messages to receive */
 /* An answer whose messages have so many bytes takes no more of them. */
-#define LIMIT_RECEIVE_BYTES (1u << 20)
+#define LIMIT_RECEIVE_BYTES    (1u << 20)
 
 /* What links add. */
 #define LIMIT_SCHEDULE_SECS     3155760000u /* the longest delay: a hundred years */
@@ -37,29 +37,29 @@
 #define LIMIT_ACCESS_RULES_BYTES  1024
 
 /* One connection. */
-#define LIMIT_HTTP_HEAD_BYTES     8192
+#define LIMIT_HTTP_HEADER_BYTES   8192
 #define LIMIT_HTTP_HEADERS        64
-#define LIMIT_UNANSWERED_REQUESTS 2048 /* then the connection is not read from */
-#define LIMIT_UNANSWERED_BYTES    (4u << 20)
+#define LIMIT_PENDING_REQUESTS    2048 /* then the connection is not read from */
+#define LIMIT_PENDING_BYTES       (4u << 20)
 #define LIMIT_CONTROL_FRAME_BYTES 125
 #define LIMIT_MESSAGE_FRAGMENTS   65536
 #define LIMIT_LEADER_WAIT_MS      5000 /* a new connection waits for a leader */
 #define LIMIT_STUCK_WRITE_MS      30000
 #define LIMIT_PROBE_MS            1000 /* for a client that is asked for a sign of life */
-#define LIMIT_LOGIN_ANSWER_MS     30000 /* for a login that came in time */
+#define LIMIT_LOGIN_REPLY_MS      30000 /* for a login that came in time */
 
 /* One connection of the pull API. What a request says is checked when it is whole, so
  * these hold for everybody. */
-#define LIMIT_HTTP_BODY_BYTES        (7u << 20)  /* a MiB of messages, six bytes each */
-#define LIMIT_HTTP_UNSENT_BYTES      (64u << 10) /* then no request is begun */
-#define LIMIT_HTTP_HEAD_MS           10000 /* from the first byte of a request on */
-#define LIMIT_HTTP_REQUEST_MS        60000 /* the same, with its body */
-#define LIMIT_HTTP_IDLE_MS           120000
-#define LIMIT_HTTP_STRANGER_REQUESTS 100 /* before the first one that is let in */
+#define LIMIT_HTTP_BODY_BYTES       (7u << 20)  /* a MiB of messages, six bytes each */
+#define LIMIT_HTTP_UNSENT_BYTES     (64u << 10) /* then no request is begun */
+#define LIMIT_HTTP_HEADER_MS        10000 /* from the first byte of a request on */
+#define LIMIT_HTTP_REQUEST_MS       60000 /* the same, with its body */
+#define LIMIT_HTTP_IDLE_MS          120000
+#define LIMIT_HTTP_PREAUTH_REQUESTS 100 /* before the first one that is let in */
 /* Of a network thread, in long calls that are with the core. Above it only requests with
  * a small body are taken. */
-#define LIMIT_HTTP_ASKED_BYTES       (64u << 20)
-#define LIMIT_HTTP_SMALL_BYTES       (16u << 10)
+#define LIMIT_HTTP_PENDING_BYTES    (64u << 20)
+#define LIMIT_HTTP_SMALL_BYTES      (16u << 10)
 
 /* One connection of AMQP. */
 #define LIMIT_AMQP_FIRST_FRAME_BYTES 8192 /* until it is open */
@@ -83,7 +83,7 @@
 /* Core. */
 /* An entry takes no more records. RLOG_TRAILING_ENTRIES such entries are kept with each
  * snapshot, so this is part of what bounds the disk. */
-#define LIMIT_SWEEP_MESSAGES    10000 /* looked at for one record */
+#define LIMIT_BULK_MESSAGES     10000 /* looked at for one record */
 #define LIMIT_ENTRY_CLOSE_BYTES (256u << 10)
 #define LIMIT_ENTRY_BYTES       (8u << 20) /* hard: one message is at most six MiB */
 #define LIMIT_QUEUES            10000
@@ -93,21 +93,21 @@
 #define LIMIT_KINDS_BYTES       255 /* all kinds of a filter, with their commas */
 #define LIMIT_QUEUE_NAME_BYTES  120
 #define LIMIT_HOST_LABEL_BYTES  63          /* of a queue's name in a host name */
-#define LIMIT_PASS_ON_BYTES     (64u << 20) /* durability 0, at a planned hand-over */
+#define LIMIT_TRANSFER_BYTES    (64u << 20) /* durability 0, at a planned hand-over */
 #define LIMIT_ID_AHEAD_MS       2000        /* ids before the last committed stamp */
 
 /* Cluster (the log's own windows are in raft/internal.h). */
-#define LIMIT_STAY_MS                                                                  \
-    10000                /* clients wait so long for a leader, and it for their node */
-#ifndef LIMIT_LOAN_BYTES /* the simulator has smaller ones */
-#define LIMIT_LOAN_BYTES                                                               \
+#define LIMIT_FAILOVER_WAIT_MS                                                         \
+    10000 /* clients wait so long for a leader, and it for their node */
+#ifndef LIMIT_BODY_REF_BYTES /* the simulator has smaller ones */
+#define LIMIT_BODY_REF_BYTES                                                           \
     128 /* a body from here on is not sent back to where it came from */
 #define LIMIT_CHANNEL_BYTES                                                            \
     (1u << 20) /* between a node and the leader, not taken yet */
 #define LIMIT_CHANNEL_FRAME_BYTES (128u << 10)
 #endif
 /* Of unanswered requests whose connections have ended: then a follower lets new ones wait. */
-#define LIMIT_LEFT_BYTES       (16u << 20)
+#define LIMIT_ORPHANED_BYTES   (16u << 20)
 #define LIMIT_PEERS            9
 #define LIMIT_FRAME_BYTES      (LIMIT_ENTRY_BYTES + (64u << 10))
 #define LIMIT_PEER_QUEUE_BYTES (64u << 20)
@@ -133,12 +133,12 @@
 #define LIMIT_ADMIN_SHARES   4
 
 /* Ops HTTP. */
-#define LIMIT_OPS_CONNECTIONS 64
-#define LIMIT_OPS_HEAD_BYTES  8192
-#define LIMIT_OPS_BODY_BYTES  1024 /* of a request: none is wanted */
-#define LIMIT_OPS_IDLE_SECS   5
-#define LIMIT_OPS_LIFE_MS     10000 /* of a connection in all */
-#define LIMIT_OPS_CORE_MS     1000  /* for a snapshot of the core thread */
-#define LIMIT_CORE_SILENT_MS  10000 /* without a turn: the core counts as stuck */
+#define LIMIT_METRICS_CONNECTIONS  64
+#define LIMIT_METRICS_HEADER_BYTES 8192
+#define LIMIT_METRICS_BODY_BYTES   1024 /* of a request: none is wanted */
+#define LIMIT_METRICS_IDLE_SECS    5
+#define LIMIT_METRICS_LIFE_MS      10000 /* of a connection in all */
+#define LIMIT_METRICS_CORE_MS      1000  /* for a snapshot of the core thread */
+#define LIMIT_CORE_SILENT_MS       10000 /* without a turn: the core counts as stuck */
 
 #endif

@@ -47,12 +47,12 @@ list_is_linked(const struct list_node *n)
 }
 
 static inline void
-list_insert_before(struct list_node *place, struct list_node *n)
+list_insert_before(struct list_node *before, struct list_node *n)
 {
-    n->prev = place->prev;
-    n->next = place;
-    place->prev->next = n;
-    place->prev = n;
+    n->prev = before->prev;
+    n->next = before;
+    before->prev->next = n;
+    before->prev = n;
 }
 
 static inline void

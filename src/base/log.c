@@ -127,14 +127,14 @@ static void PRINTF_LIKE(2, 3) append(struct log_line *l, const char *format, ...
 {
     va_list args;
     va_start(args, format);
-    int length = vsnprintf(l->text + l->size, l->room - l->size, format, args);
+    int length = vsnprintf(l->text + l->size, l->capacity - l->size, format, args);
     va_end(args);
-    if (length > 0 && (size_t)length < l->room - l->size)
+    if (length > 0 && (size_t)length < l->capacity - l->size)
         l->size += (size_t)length;
 }
 
 static void
-append_head(struct log_line *l, enum log_level level, const char *event)
+append_header(struct log_line *l, enum log_level level, const char *event)
 {
     struct timespec now = {0};
     struct tm utc = {0};
@@ -152,30 +152,31 @@ append_head(struct log_line *l, enum log_level level, const char *event)
     append(l, is_json ? ",\"event\":\"%s\"" : " event=%s", event);
 }
 
-/* Fields as snprintf() left them in raw. left_out is a field if it is not 0. */
+/* Fields as snprintf() left them in raw. suppressed is a field if it is not 0. */
 static void
 write_line(enum log_level level,
            const char *event,
            const char raw[RAW_MAX_BYTES],
            int length,
-           uint64_t left_out)
+           uint64_t suppressed)
 {
     char text[LINE_MAX_BYTES];
     struct log_line l = {
         .text = text,
-        .room = sizeof(text) - (sizeof(TAIL) - 1),
+        .capacity = sizeof(text) - (sizeof(TAIL) - 1),
         .format = (enum log_format)atomic_load_explicit(&settings.format,
                                                         memory_order_relaxed),
     };
     size_t size = length < 0 ? 0 : (size_t)length;
-    bool is_cut = size >= RAW_MAX_BYTES;
-    append_head(&l, level, event);
-    if (left_out > 0)
+    bool is_truncated = size >= RAW_MAX_BYTES;
+    append_header(&l, level, event);
+    if (suppressed > 0)
         append(&l, l.format == LOG_JSON ? ",\"suppressed\":%llu" : " suppressed=%llu",
-               (unsigned long long)left_out);
-    log_fields_put(&l, slice_of(raw, is_cut ? RAW_MAX_BYTES - 1 : size), is_cut);
-    l.room = sizeof(text);
-    if (l.is_cut)
+               (unsigned long long)suppressed);
+    log_fields_put(&l, slice_of(raw, is_truncated ? RAW_MAX_BYTES - 1 : size),
+                   is_truncated);
+    l.capacity = sizeof(text);
+    if (l.is_truncated)
         log_field_put(&l, "truncated", "true");
     append(&l, l.format == LOG_JSON ? "}" : "");
     text[l.size++] = '\n';
@@ -206,13 +207,13 @@ log_limited(enum log_level level, const char *event, const char *format, ...)
     va_start(args, format);
     int length = vsnprintf(raw, sizeof(raw), format, args);
     va_end(args);
-    uint64_t left_out = 0;
+    uint64_t suppressed = 0;
     pthread_mutex_lock(&limit.lock);
     bool is_written =
-        log_limit_take(&limit.of, now_monotonic_ms(), event, raw, &left_out);
+        log_limit_allow(&limit.of, now_monotonic_ms(), event, raw, &suppressed);
     pthread_mutex_unlock(&limit.lock);
     if (is_written)
-        write_line(level, event, raw, length, left_out);
+        write_line(level, event, raw, length, suppressed);
 }
 
 static bool
@@ -265,16 +266,16 @@ quote(struct slice s, char out[QUOTE_BYTES])
     size_t size = 0;
     out[size++] = '"';
     while (s.size > 0) {
-        char piece[ESCAPE_MAX_BYTES + 1];
+        char chunk[ESCAPE_MAX_BYTES + 1];
         size_t taken;
-        size_t piece_size = quote_character(s, piece, &taken);
-        if (size + piece_size > room) {
+        size_t chunk_size = quote_character(s, chunk, &taken);
+        if (size + chunk_size > room) {
             memcpy(out + size, CUT_MARK, CUT_MARK_BYTES);
             size += CUT_MARK_BYTES;
             break;
         }
-        memcpy(out + size, piece, piece_size);
-        size += piece_size;
+        memcpy(out + size, chunk, chunk_size);
+        size += chunk_size;
         s = slice_of(s.data + taken, s.size - taken);
     }
     out[size++] = '"';

@@ -16,7 +16,7 @@ struct field {
     struct slice key;
     struct slice value;
     bool is_quoted;
-    bool is_cut; /* the value has no end */
+    bool is_truncated; /* the value has no end */
 };
 
 static bool
@@ -28,8 +28,8 @@ is_blank(uint8_t c)
 static void
 put(struct log_line *l, const void *text, size_t size)
 {
-    if (size > l->room - l->size) {
-        l->is_cut = true;
+    if (size > l->capacity - l->size) {
+        l->is_truncated = true;
         return;
     }
     memcpy(l->text + l->size, text, size);
@@ -93,14 +93,14 @@ put_character(struct log_line *l, struct slice s, bool is_escaped)
 }
 
 static void
-put_quoted(struct log_line *l, struct slice s, bool is_escaped, bool is_cut)
+put_quoted(struct log_line *l, struct slice s, bool is_escaped, bool is_truncated)
 {
     put_text(l, "\"");
     while (s.size > 0) {
         size_t size = put_character(l, s, is_escaped);
         s = slice_of(s.data + size, s.size - size);
     }
-    put_text(l, is_cut ? CUT_MARK "\"" : "\"");
+    put_text(l, is_truncated ? CUT_MARK "\"" : "\"");
 }
 
 /* As logfmt has it without quotes. */
@@ -128,9 +128,9 @@ put_key(struct log_line *l, struct slice key)
         put_text(l, "_");
     for (size_t i = 0; i < key.size; i++) {
         char c = (char)key.data[i];
-        bool is_good = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-                       (c >= '0' && c <= '9') || c == '_' || c == '.' || c == '-';
-        put(l, is_good ? &c : "_", 1);
+        bool is_valid = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
+                        (c >= '0' && c <= '9') || c == '_' || c == '.' || c == '-';
+        put(l, is_valid ? &c : "_", 1);
     }
     for (size_t i = 0; i < sizeof taken / sizeof taken[0]; i++)
         if (slice_equal(key, slice_from_text(taken[i])))
@@ -142,19 +142,19 @@ static void
 put_field(struct log_line *l, const struct field *f)
 {
     size_t before = l->size;
-    bool was_cut = l->is_cut;
-    bool is_plain = !f->is_quoted && !f->is_cut;
-    l->is_cut = false;
+    bool was_cut = l->is_truncated;
+    bool is_plain = !f->is_quoted && !f->is_truncated;
+    l->is_truncated = false;
     put_text(l, l->format == LOG_JSON ? ",\"" : " ");
     put_key(l, f->key);
     put_text(l, l->format == LOG_JSON ? "\":" : "=");
     if (is_plain && (l->format == LOG_JSON ? is_number(f->value) : is_word(f->value)))
         put(l, f->value.data, f->value.size);
     else
-        put_quoted(l, f->value, f->is_quoted, f->is_cut);
-    if (l->is_cut)
+        put_quoted(l, f->value, f->is_quoted, f->is_truncated);
+    if (l->is_truncated)
         l->size = before;
-    l->is_cut = l->is_cut || was_cut;
+    l->is_truncated = l->is_truncated || was_cut;
 }
 
 /* Up to the closing quote, which is taken too. */
@@ -197,7 +197,7 @@ skip(struct slice *rest, size_t count)
 }
 
 void
-log_fields_put(struct log_line *l, struct slice raw, bool is_cut)
+log_fields_put(struct log_line *l, struct slice raw, bool is_truncated)
 {
     while (raw.size > 0) {
         struct field f = {.key = {NULL, 0}};
@@ -211,15 +211,15 @@ log_fields_put(struct log_line *l, struct slice raw, bool is_cut)
             f.is_quoted = raw.size > 0 && raw.data[0] == '"';
             if (f.is_quoted) {
                 skip(&raw, 1);
-                f.value = take_quoted(&raw, &f.is_cut);
+                f.value = take_quoted(&raw, &f.is_truncated);
             } else {
                 f.value = take_until(&raw, is_blank);
             }
         }
-        f.is_cut = f.is_cut || (is_cut && raw.size == 0);
+        f.is_truncated = f.is_truncated || (is_truncated && raw.size == 0);
         put_field(l, &f);
     }
-    l->is_cut = l->is_cut || is_cut;
+    l->is_truncated = l->is_truncated || is_truncated;
 }
 
 void

@@ -18,15 +18,15 @@ enum log_format {
 struct log_line {
     char *text;
     size_t size;
-    size_t room; /* of text */
+    size_t capacity; /* of text */
     enum log_format format;
-    bool is_cut; /* something was left out */
+    bool is_truncated; /* something was left out */
 };
 
 /* All fields of raw, in order, each after a blank (logfmt) or a comma (JSON). A key
  * that the head of a line has (ts, level, node, event) gets a "_" after it. is_cut:
  * raw itself was cut, perhaps inside a value; the last one is marked with "...". */
-void log_fields_put(struct log_line *l, struct slice raw, bool is_cut);
+void log_fields_put(struct log_line *l, struct slice raw, bool is_truncated);
 /* One field whose value is text as it is, not yet escaped. */
 void log_field_put(struct log_line *l, const char *key, const char *text);
 

@@ -27,30 +27,30 @@ find_event(struct log_limit *l, uint64_t event)
 }
 
 bool
-log_limit_take(struct log_limit *l,
-               uint64_t now_ms,
-               const char *event,
-               const char *fields,
-               uint64_t *ret_left_out)
+log_limit_allow(struct log_limit *l,
+                uint64_t now_ms,
+                const char *event,
+                const char *fields,
+                uint64_t *ret_suppressed)
 {
     struct log_limit_event *e = find_event(l, hash_text(event));
     uint64_t line = hash_text(fields);
-    size_t place = LOG_LIMIT_LINES;
+    size_t before = LOG_LIMIT_LINES;
     for (size_t i = 0; i < LOG_LIMIT_LINES; i++) {
         if (e->lines[i].until_ms <= now_ms) {
-            place = i;
+            before = i;
         } else if (e->lines[i].line == line) {
-            place = LOG_LIMIT_LINES;
+            before = LOG_LIMIT_LINES;
             break;
         }
     }
-    if (place == LOG_LIMIT_LINES) {
-        e->left_out++;
+    if (before == LOG_LIMIT_LINES) {
+        e->suppressed++;
         return false;
     }
-    e->lines[place].line = line;
-    e->lines[place].until_ms = now_ms + LOG_LIMIT_QUIET_MS;
-    *ret_left_out = e->left_out;
-    e->left_out = 0;
+    e->lines[before].line = line;
+    e->lines[before].until_ms = now_ms + LOG_LIMIT_QUIET_MS;
+    *ret_suppressed = e->suppressed;
+    e->suppressed = 0;
     return true;
 }

@@ -18,7 +18,7 @@
 struct log_limit {
     struct log_limit_event {
         uint64_t event; /* a hash; 0: free */
-        uint64_t left_out;
+        uint64_t suppressed;
         struct {
             uint64_t line; /* a hash */
             uint64_t until_ms;
@@ -26,12 +26,12 @@ struct log_limit {
     } events[LOG_LIMIT_EVENTS];
 };
 
-/* True: write it; *ret_left_out lines of the event were not since the last one that
+/* True: write it; *ret_suppressed lines of the event were not since the last one that
  * was. now_ms: monotonic. */
-bool log_limit_take(struct log_limit *l,
-                    uint64_t now_ms,
-                    const char *event,
-                    const char *fields,
-                    uint64_t *ret_left_out);
+bool log_limit_allow(struct log_limit *l,
+                     uint64_t now_ms,
+                     const char *event,
+                     const char *fields,
+                     uint64_t *ret_suppressed);
 
 #endif

@@ -12,14 +12,14 @@
 #include <assert.h>
 
 void
-mail_chain_add(struct mail_chain *chain, struct mail *mail)
+mail_list_add(struct mail_list *list, struct mail *mail)
 {
     mail->next = NULL;
-    if (chain->last == NULL)
-        chain->first = mail;
+    if (list->last == NULL)
+        list->first = mail;
     else
-        chain->last->next = mail;
-    chain->last = mail;
+        list->last->next = mail;
+    list->last = mail;
 }
 
 /* Turns the direction of a list; returns its new first. */
@@ -43,14 +43,14 @@ mailbox_init(struct mailbox *box)
 }
 
 bool
-mailbox_put(struct mailbox *box, struct mail_chain *chain)
+mailbox_put(struct mailbox *box, struct mail_list *list)
 {
-    if (chain->first == NULL)
+    if (list->first == NULL)
         return false;
-    struct mail *oldest = chain->first;
-    struct mail *newest = reverse(chain->first);
-    assert(newest == chain->last);
-    *chain = (struct mail_chain){NULL, NULL};
+    struct mail *oldest = list->first;
+    struct mail *newest = reverse(list->first);
+    assert(newest == list->last);
+    *list = (struct mail_list){NULL, NULL};
     struct mail *top = atomic_load_explicit(&box->top, memory_order_relaxed);
     do {
         oldest->next = top;

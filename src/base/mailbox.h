@@ -17,7 +17,7 @@ struct mail {
 };
 
 /* A sender's own chain, first put first. All zero is empty. */
-struct mail_chain {
+struct mail_list {
     struct mail *first;
     struct mail *last;
 };
@@ -26,12 +26,12 @@ struct mailbox {
     _Atomic(struct mail *) top;
 };
 
-void mail_chain_add(struct mail_chain *chain, struct mail *mail); /* sender's thread */
+void mail_list_add(struct mail_list *list, struct mail *mail); /* sender's thread */
 
 void mailbox_init(struct mailbox *box);
 /* Puts the whole chain and leaves it empty. True: the box was empty, ring the bell.
  * Any thread. An empty chain does nothing and returns false. */
-bool mailbox_put(struct mailbox *box, struct mail_chain *chain);
+bool mailbox_put(struct mailbox *box, struct mail_list *list);
 /* All mail, oldest first, linked by next; NULL when there is none. Taker's thread. */
 struct mail *mailbox_take(struct mailbox *box);
 

@@ -138,10 +138,10 @@ chain_of(const struct map *m, uint64_t hash)
 }
 
 static inline void
-push(struct map_node **chain, struct map_node *node)
+push(struct map_node **list, struct map_node *node)
 {
-    node->next = *chain;
-    *chain = node;
+    node->next = *list;
+    *list = node;
 }
 
 static void
@@ -184,8 +184,8 @@ map_insert(struct map *m, struct map_node *node, uint64_t hash)
     else if (m->buckets == NULL || m->count > m->mask)
         start_growing(m);
     node->hash = hash;
-    struct map_node **chain = chain_of(m, hash);
-    push(chain, node);
+    struct map_node **list = chain_of(m, hash);
+    push(list, node);
     if ((hash & m->mask) < m->any)
         m->any = hash & m->mask;
     m->count++;

@@ -49,7 +49,7 @@ must_fail(void)
 
 /* malloc(0) may give NULL, which would read as a failure. */
 static size_t
-at_least_one(size_t size_bytes)
+at_min_one(size_t size_bytes)
 {
     return size_bytes == 0 ? 1 : size_bytes;
 }
@@ -68,7 +68,7 @@ gives_up_steps(void)
 static void *
 allocate(size_t size_bytes)
 {
-    size_t size = at_least_one(size_bytes);
+    size_t size = at_min_one(size_bytes);
     void *p = malloc(size);
     return p == NULL && gives_up_steps() ? malloc(size) : p;
 }
@@ -76,8 +76,8 @@ allocate(size_t size_bytes)
 static void *
 allocate_zeros(size_t count, size_t size_bytes)
 {
-    size_t n = at_least_one(count);
-    size_t size = at_least_one(size_bytes);
+    size_t n = at_min_one(count);
+    size_t size = at_min_one(size_bytes);
     void *p = calloc(n, size);
     return p == NULL && gives_up_steps() ? calloc(n, size) : p;
 }
@@ -85,7 +85,7 @@ allocate_zeros(size_t count, size_t size_bytes)
 static void *
 reallocate(void *old, size_t size_bytes)
 {
-    size_t size = at_least_one(size_bytes);
+    size_t size = at_min_one(size_bytes);
     void *p = realloc(old, size);
     return p == NULL && gives_up_steps() ? realloc(old, size) : p;
 }

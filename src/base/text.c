@@ -10,21 +10,21 @@
 #include <assert.h>
 #include <string.h>
 
-typedef uint8_t lane __attribute__((vector_size(16)));
-typedef uint64_t lane_words __attribute__((vector_size(16)));
+typedef uint8_t subqueue __attribute__((vector_size(16)));
+typedef uint64_t subqueue_words __attribute__((vector_size(16)));
 
-static inline lane
-load_lane(const uint8_t *p)
+static inline subqueue
+load_subqueue(const uint8_t *p)
 {
-    lane v;
+    subqueue v;
     memcpy(&v, p, sizeof(v));
     return v;
 }
 
 static inline bool
-is_ascii_lane(lane v)
+is_ascii_subqueue(subqueue v)
 {
-    lane_words w = (lane_words)v;
+    subqueue_words w = (subqueue_words)v;
     return ((w[0] | w[1]) & 0x8080808080808080u) == 0;
 }
 
@@ -33,10 +33,10 @@ static const uint8_t *
 skip_ascii(const uint8_t *p, const uint8_t *end)
 {
     for (; end - p >= 64; p += 64)
-        if (!is_ascii_lane(load_lane(p) | load_lane(p + 16) | load_lane(p + 32) |
-                           load_lane(p + 48)))
+        if (!is_ascii_subqueue(load_subqueue(p) | load_subqueue(p + 16) |
+                               load_subqueue(p + 32) | load_subqueue(p + 48)))
             break;
-    for (; end - p >= 16 && is_ascii_lane(load_lane(p)); p += 16)
+    for (; end - p >= 16 && is_ascii_subqueue(load_subqueue(p)); p += 16)
         ;
     while (p < end && *p < 0x80)
         p++;
@@ -47,9 +47,9 @@ skip_ascii(const uint8_t *p, const uint8_t *end)
  * character needs, with the range of the next one. Only the first byte after the lead
  * has a range of its own (RFC 3629 section 4). */
 static inline uint32_t
-expect(uint32_t count, uint32_t least, uint32_t most)
+expect(uint32_t count, uint32_t min, uint32_t max)
 {
-    return count << 16 | least << 8 | most;
+    return count << 16 | min << 8 | max;
 }
 
 /* 0 for a byte that begins no character; c is not ASCII. */
@@ -99,7 +99,7 @@ is_tail(uint8_t c)
 
 /* The size of the whole character at p, not ASCII, or 0; four bytes may be read. */
 static inline size_t
-whole_character(const uint8_t *p)
+complete_character(const uint8_t *p)
 {
     uint8_t c = p[0];
     if (c < 0xe0)
@@ -124,7 +124,7 @@ utf8_is_valid(struct slice s)
             p = skip_ascii(p, end);
             continue;
         }
-        size_t size = whole_character(p);
+        size_t size = complete_character(p);
         if (size == 0)
             return false;
         p += size;
@@ -134,11 +134,11 @@ utf8_is_valid(struct slice s)
 }
 
 struct slice
-utf8_head(struct slice s, size_t most_bytes)
+utf8_prefix(struct slice s, size_t max_bytes)
 {
     uint32_t state = 0;
     size_t size = 0;
-    for (size_t i = 0; i < s.size && i < most_bytes; i++) {
+    for (size_t i = 0; i < s.size && i < max_bytes; i++) {
         if (!utf8_check(&state, slice_of(s.data + i, 1)))
             break;
         if (state == 0)
@@ -264,25 +264,26 @@ is_special(uint8_t c)
 }
 
 /* Comparing lanes sets all bits of each byte that fits. */
-static inline lane_words
-special_of(lane v)
+static inline subqueue_words
+special_of(subqueue v)
 {
-    return (lane_words)((v < 0x20) | (v == '"') | (v == '\\'));
+    return (subqueue_words)((v < 0x20) | (v == '"') | (v == '\\'));
 }
 
 static inline bool
 is_plain_64(const uint8_t *p)
 {
-    lane_words w = special_of(load_lane(p)) | special_of(load_lane(p + 16)) |
-                   special_of(load_lane(p + 32)) | special_of(load_lane(p + 48));
+    subqueue_words w =
+        special_of(load_subqueue(p)) | special_of(load_subqueue(p + 16)) |
+        special_of(load_subqueue(p + 32)) | special_of(load_subqueue(p + 48));
     return (w[0] | w[1]) == 0;
 }
 
 /* The index of the first special byte of 16, or 16. */
 static inline size_t
-first_special(lane v)
+first_special(subqueue v)
 {
-    lane_words w = special_of(v);
+    subqueue_words w = special_of(v);
 #if __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
     if (w[0] != 0)
         return (size_t)__builtin_ctzll(w[0]) / 8;
@@ -302,7 +303,7 @@ json_plain_size(struct slice s)
     while (end - p >= 64 && is_plain_64(p)) /* most of a body */
         p += 64;
     while (end - p >= 16) {
-        size_t plain = first_special(load_lane(p));
+        size_t plain = first_special(load_subqueue(p));
         p += plain;
         if (plain < 16)
             return (size_t)(p - s.data);

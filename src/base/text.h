@@ -13,7 +13,7 @@ bool utf8_is_valid(struct slice s);
  * the bytes so far cannot become valid. Valid as a whole when *state ends as 0. */
 bool utf8_check(uint32_t *state, struct slice s);
 /* The longest beginning of s that is valid and has at most so many bytes. */
-struct slice utf8_head(struct slice s, size_t most_bytes);
+struct slice utf8_prefix(struct slice s, size_t max_bytes);
 
 /* RFC 4648 section 4 with padding, no white space, canonical trailing bits not
  * required. The empty text is valid. */

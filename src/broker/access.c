@@ -32,7 +32,8 @@ access_keys_of(const struct state *s)
     struct access_keys *set = access_keys_new((uint32_t)s->access.count);
     struct access_key *key = set->keys;
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n))
-        access_fill_key(key++, &CONTAINER_OF(n, struct kept_access, in_access)->fields);
+        access_fill_key(key++,
+                        &CONTAINER_OF(n, struct stored_access, in_access)->fields);
     access_keys_sort(set);
     return set;
 }
@@ -47,16 +48,16 @@ access_denies(const struct state *s,
 }
 
 static bool
-is_word(struct slice text, size_t most)
+is_word(struct slice text, size_t max)
 {
     for (size_t i = 0; i < text.size; i++) {
         uint8_t c = text.data[i];
-        bool is_good = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-                       (c >= '0' && c <= '9') || c == '-' || c == '_';
-        if (!is_good)
+        bool is_valid = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
+                        (c >= '0' && c <= '9') || c == '-' || c == '_';
+        if (!is_valid)
             return false;
     }
-    return text.size > 0 && text.size <= most;
+    return text.size > 0 && text.size <= max;
 }
 
 enum status

@@ -44,94 +44,99 @@ admin_notify(struct broker *b,
              struct client *c,
              const struct uuid *id,
              bool is_moved,
-             uint64_t tag)
+             uint64_t required_batch)
 {
-    struct notice *notice = mem_calloc(1, sizeof *notice);
-    notice->parcel.conn = c->id;
-    notice->parcel.kind = PARCEL_NOTICE;
-    notice->id = *id;
-    notice->is_moved = is_moved;
-    effect_post(b, c, &notice->parcel, tag);
+    struct revocation *notification = mem_calloc(1, sizeof *notification);
+    notification->rpc.conn = c->id;
+    notification->rpc.kind = RPC_REVOCATION;
+    notification->id = *id;
+    notification->is_moved = is_moved;
+    outbox_post(b, c, &notification->rpc, required_batch);
 }
 
 /* Deletes the message (from the DLQ too) or moves it there. */
 static uint64_t
-take(struct broker *b, struct part *part, struct message *m, enum admin_command command)
+take(struct broker *b,
+     struct leader_queue *lq,
+     struct message *m,
+     enum admin_command command)
 {
-    struct queue_totals *totals = &part->queue->totals;
+    struct queue_totals *totals = &lq->queue->totals;
     if (command == ADMIN_MOVETODLQ)
         totals->dead_for[m->is_damaged ? DEAD_DAMAGED : DEAD_MOVED]++;
     else
         totals->deleted++;
     if (m->fields.durability == 0) {
         message_remove(b->state, m);
-        return TAG_NONE;
+        return BATCH_NONE;
     }
-    uint64_t stamp_ms = batch_begin(b, m->fields.durability == 2);
+    uint64_t timestamp_ms = batch_begin(b, m->fields.durability == 2);
     struct record_message fields = {.id = m->id};
     enum record_type type = RECORD_DELETE;
     if (command == ADMIN_MOVETODLQ) {
         type = RECORD_MOVE_TO_DLQ;
-        struct returning how = returns_begin(b, part->queue, stamp_ms);
+        struct requeue how = requeue_begin(b, lq->queue, timestamp_ms);
         fields.dead_order = how.dead_order;
-        message_die(b->state, m, DEAD_MOVED, &how);
+        message_dead_letter(b->state, m, DEAD_MOVED, &how);
     } else {
         if (command == ADMIN_DELDLQMSG)
             type = RECORD_DLQ_DELETE;
         message_remove(b->state, m);
     }
-    batch_add_message(b, part, type, &fields);
+    batch_add_message(b, lq, type, &fields);
     return batch_open_number(b);
 }
 
 void
-admin_bury_damaged(struct broker *b, struct part *part)
+admin_dead_letter_damaged(struct broker *b, struct leader_queue *lq)
 {
-    struct tree_node *next = tree_first(&part->queue->messages);
+    struct tree_node *next = tree_first(&lq->queue->messages);
     while (next != NULL) { /* bound: the queue's messages */
         struct message *m = CONTAINER_OF(next, struct message, in_ids);
         next = tree_next(next);
         if (m->is_damaged)
-            admin_take_away(b, part, m, ADMIN_MOVETODLQ);
+            admin_revoke(b, lq, m, ADMIN_MOVETODLQ);
     }
 }
 
 struct client *
-admin_who_knows(const struct message *m)
+admin_find_receiver(const struct message *m)
 {
-    const struct seat *seat = m->place == PLACE_HELD ? seat_of(m->holder) : NULL;
-    bool is_known = seat != NULL && seat->client != NULL &&
-                    seat->client->phase == CLIENT_OPEN &&
-                    (m->sent_mark != 0 || m->was_sent);
-    return is_known ? seat->client : NULL;
+    const struct consumer *consumer =
+        m->state == MESSAGE_UNACKED ? consumer_of(m->consumer) : NULL;
+    bool is_known = consumer != NULL && consumer->client != NULL &&
+                    consumer->client->phase == CLIENT_OPEN &&
+                    (m->sent_seq != 0 || m->was_sent);
+    return is_known ? consumer->client : NULL;
 }
 
 uint64_t
-admin_take_away(struct broker *b,
-                struct part *part,
-                struct message *m,
-                enum admin_command command)
+admin_revoke(struct broker *b,
+             struct leader_queue *lq,
+             struct message *m,
+             enum admin_command command)
 {
-    struct seat *seat = m->place == PLACE_HELD ? seat_of(m->holder) : NULL;
-    struct client *knows = admin_who_knows(m);
+    struct consumer *consumer =
+        m->state == MESSAGE_UNACKED ? consumer_of(m->consumer) : NULL;
+    struct client *knows = admin_find_receiver(m);
     struct uuid id = m->id;
-    delay_message_leaves(part, m);
-    if (seat != NULL)
-        seat_message_leaves(seat, m);
-    uint64_t tag = take(b, part, m, command);
+    delay_message_leaves(lq, m);
+    if (consumer != NULL)
+        consumer_message_leaves(consumer, m);
+    uint64_t required_batch = take(b, lq, m, command);
     if (knows != NULL)
-        admin_notify(b, knows, &id, command == ADMIN_MOVETODLQ, tag);
-    if (seat != NULL)
-        seat_update(b, seat);
-    return tag;
+        admin_notify(b, knows, &id, command == ADMIN_MOVETODLQ, required_batch);
+    if (consumer != NULL)
+        consumer_update(b, consumer);
+    return required_batch;
 }
 
 static void
 take_message(struct broker *b, struct client *c, struct request *r)
 {
-    struct part *part = c->part;
+    struct leader_queue *lq = c->lq;
     enum admin_command command = r->admin->command;
-    struct message *m = admin_find_message(b, part, r->admin);
+    struct message *m = admin_find_message(b, lq, r->admin);
     unsigned code = m == NULL ? FAILURE_NO_MESSAGE : 0;
     if (m != NULL && command == ADMIN_MOVETODLQ && m->fields.durability == 0)
         code = FAILURE_MOVE;
@@ -140,12 +145,13 @@ take_message(struct broker *b, struct client *c, struct request *r)
         refuse(b, c, r, code);
         return;
     }
-    part = part_of(m->queue);
-    if (command == ADMIN_DELDLQMSG && m->place != PLACE_DEAD)
+    lq = leader_queue_of(m->queue);
+    if (command == ADMIN_DELDLQMSG && m->state != MESSAGE_DEAD)
         command = ADMIN_DELMSG; /* it waits in NAME.dlq */
-    uint64_t tag = admin_take_away(b, part, m, command);
-    reply_ok(b, c, r, REPLY_STATUS, tag == TAG_NONE ? batch_barrier(b) : tag);
-    dispatch(b, part);
+    uint64_t required_batch = admin_revoke(b, lq, m, command);
+    reply_ok(b, c, r, REPLY_STATUS,
+             required_batch == BATCH_NONE ? batch_barrier(b) : required_batch);
+    dispatch(b, lq);
 }
 
 static void
@@ -155,7 +161,7 @@ add_message(struct broker *b, struct client *c, struct request *r)
     unsigned code = r->code;
     if (code == 0)
         code = fields->body == NULL ? FAILURE_NO_BODY
-                                    : publish_check(b, c->part, c->type, fields);
+                                    : publish_check(b, c->lq, c->type, fields);
     if (code != 0) {
         refuse(b, c, r, code);
         return;
@@ -177,19 +183,19 @@ check_settings(struct request *r)
         r->reply.setting = set->items[i].id;
         if (!info->is_writable)
             return FAILURE_READ_ONLY;
-        if (set->items[i].value < info->least || set->items[i].value > info->most)
+        if (set->items[i].value < info->min || set->items[i].value > info->max)
             return FAILURE_SETTING;
     }
     return 0;
 }
 
 void
-admin_settings_changed(struct broker *b, struct part *part)
+admin_settings_changed(struct broker *b, struct leader_queue *lq)
 {
-    part->trimmed_day[0] = part->trimmed_day[1] = 0;
-    stats_schedule(b, part);
-    notices_schedule(b, part);
-    sessions_schedule(b, part);
+    lq->trimmed_day[0] = lq->trimmed_day[1] = 0;
+    stats_schedule(b, lq);
+    notifications_schedule(b, lq);
+    sessions_schedule(b, lq);
 }
 
 static void
@@ -202,18 +208,18 @@ set_config(struct broker *b, struct client *c, struct request *r)
     }
     struct record record;
     record.type = RECORD_SETTINGS_SET;
-    record.queue = c->part->queue->number;
+    record.queue = c->lq->queue->number;
     record.settings = r->admin->settings;
     if (!record_decodes(&record)) {
         refuse(b, c, r, FAILURE_INTERNAL);
         return;
     }
-    uint64_t stamp_ms = batch_begin(b, true);
+    uint64_t timestamp_ms = batch_begin(b, true);
     audit_record(b, &record);
-    state_apply_record(b->state, &record, stamp_ms);
-    batch_add(b, c->part, &record);
+    state_apply_record(b->state, &record, timestamp_ms);
+    batch_add(b, c->lq, &record);
     batch_set_config(b);
-    admin_settings_changed(b, c->part);
+    admin_settings_changed(b, c->lq);
     reply_ok(b, c, r, REPLY_STATUS, batch_open_number(b));
 }
 
@@ -243,7 +249,7 @@ live_stats(struct broker *b, struct client *c, struct request *r)
     }
     if (fields->has_subscribe)
         admin_subscribe(b, c, fields->subscribe_secs);
-    part_live(b, c->part, r->reply.live);
+    leader_queue_live(b, c->lq, r->reply.live);
     reply_ok(b, c, r, REPLY_LIVESTATS, batch_barrier(b));
 }
 
@@ -251,13 +257,13 @@ void
 admin_push(struct broker *b, struct client *c)
 {
     assert(c->push_ms > 0);
-    if (!rights_allow(b, c, ADMIN_GETLIVESTATS))
+    if (!authz_allow(b, c, ADMIN_GETLIVESTATS))
         return; /* its key is gone */
     struct push *push = mem_calloc(1, sizeof *push);
-    push->parcel.conn = c->id;
-    push->parcel.kind = PARCEL_PUSH;
-    part_live(b, c->part, push->live);
-    effect_post(b, c, &push->parcel, batch_read_tag(b));
+    push->rpc.conn = c->id;
+    push->rpc.kind = RPC_PUSH;
+    leader_queue_live(b, c->lq, push->live);
+    outbox_post(b, c, &push->rpc, batch_required_for_read(b));
     timer_set(b, &c->push, b->clock.time_ms + c->push_ms);
 }
 
@@ -265,27 +271,27 @@ admin_push(struct broker *b, struct client *c)
 static unsigned
 read_command(struct broker *b, struct client *c, struct request *r)
 {
-    const struct part *part = c->part;
+    const struct leader_queue *lq = c->lq;
     enum admin_command command = r->admin->command;
     if (command == ADMIN_GETSTATS || command == ADMIN_GETUSAGE) {
-        unsigned code = lowest(r, admin_check_day(part, r));
-        return code != 0 ? code : admin_read_history(b, part, r);
+        unsigned code = lowest(r, admin_check_day(lq, r));
+        return code != 0 ? code : admin_read_stats_history(b, lq, r);
     }
     if (command == ADMIN_GETMSG || command == ADMIN_GETDLQMSG) {
-        struct message *m = admin_find_message(b, part, r->admin);
+        struct message *m = admin_find_message(b, lq, r->admin);
         unsigned code = lowest(r, m == NULL ? FAILURE_NO_MESSAGE : 0);
         return code != 0 ? code : admin_read_message(m, r);
     }
     if (command == ADMIN_HISTORY) {
-        unsigned code = admin_read_story(b, part, r);
+        unsigned code = admin_read_message_history(b, lq, r);
         return lowest(r, code);
     }
     if (r->code != 0)
         return r->code;
-    if (command == ADMIN_AUDIT || command == ADMIN_NOTICES)
-        return events_answer(b, c, r);
-    return command == ADMIN_GETCFG ? admin_read_config(part, r)
-                                   : admin_read_list(b, part, r);
+    if (command == ADMIN_AUDIT || command == ADMIN_NOTIFICATIONS)
+        return events_reply(b, c, r);
+    return command == ADMIN_GETCFG ? admin_read_config(lq, r)
+                                   : admin_read_list(b, lq, r);
 }
 
 /* It leaves like a reply, so after those before it, and the node runs it on its way. */
@@ -298,16 +304,16 @@ pass_to_node(struct broker *b, struct client *c, struct request *r)
         return;
     }
     remote->caller = mem_alloc(sizeof *remote->caller);
-    rights_of(b, c, remote->caller);
+    authz_permissions_of(b, c, remote->caller);
     remote->actor = b->actor;
-    memcpy(remote->queue, c->part->queue->name, sizeof remote->queue);
+    memcpy(remote->queue, c->lq->queue->name, sizeof remote->queue);
     reply_ok(b, c, r, REPLY_STATUS, batch_barrier(b));
 }
 
 void
 admin_handle(struct broker *b, struct client *c, struct request *r)
 {
-    if (!rights_allow(b, c, r->admin->command)) {
+    if (!authz_allow(b, c, r->admin->command)) {
         refuse(b, c, r, lowest(r, FAILURE_DENIED));
         return;
     }
@@ -334,7 +340,7 @@ admin_handle(struct broker *b, struct client *c, struct request *r)
         admin_bulk(b, c, r);
         return;
     case ADMIN_AUDIT:
-    case ADMIN_NOTICES:
+    case ADMIN_NOTIFICATIONS:
     case ADMIN_HISTORY:
     case ADMIN_GETSTATS:
     case ADMIN_GETUSAGE:
@@ -365,7 +371,7 @@ code_of(enum status st)
     case ST_CORRUPT:
         return FAILURE_DAMAGED;
     case ST_FULL:
-        return FAILURE_NO_ROOM;
+        return FAILURE_NO_DISK_SPACE;
     case ST_VERSION:
     case ST_AGAIN:
     case ST_NOMEM:
@@ -387,20 +393,20 @@ static struct bulk
 bulk_of(const struct broker *b, const struct admin_fields *fields)
 {
     static const uint8_t places[] = {
-        [BULK_WAITING] = SWEEP_WAITING,
-        [BULK_ALL] = SWEEP_WAITING | SWEEP_HELD,
-        [BULK_DLQ] = SWEEP_DEAD,
+        [BULK_WAITING] = BULK_STATE_WAITING,
+        [BULK_ALL] = BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT,
+        [BULK_DLQ] = BULK_STATE_DEAD,
     };
     const struct admin_bulk *from = &fields->bulk;
     uint64_t older_ms = (uint64_t)1000 * from->older_secs;
     struct bulk bulk = {
         .is_redrive = fields->command == ADMIN_REDRIVE,
-        .places = places[from->place],
+        .states = places[from->scope],
         .reasons = from->reasons,
         .has_after = from->has_after,
         .after = from->after,
         .key = slice_of(from->key, from->key_size),
-        .most = fields->count,
+        .max = fields->count,
     };
     if (older_ms > 0) /* before 1: none died then */
         bulk.before_ms = older_ms < b->clock.time_ms ? b->clock.time_ms - older_ms : 1;
@@ -408,15 +414,18 @@ bulk_of(const struct broker *b, const struct admin_fields *fields)
 }
 
 static enum status
-run(struct broker *b, struct client *c, struct request *r, uint64_t *ret_tag)
+task(struct broker *b,
+     struct client *c,
+     struct request *r,
+     uint64_t *ret_required_batch)
 {
-    struct part *part = c->part;
+    struct leader_queue *lq = c->lq;
     struct bulk_result result;
     enum status st = ST_NOTFOUND;
     if (r->admin->bulk.is_one) {
-        struct slice name = slice_from_text(part->queue->name);
+        struct slice name = slice_from_text(lq->queue->name);
         if (r->admin->has_id)
-            st = broker_redrive(b, name, &r->admin->id, ret_tag);
+            st = broker_redrive(b, name, &r->admin->id, ret_required_batch);
         if (st == ST_OK) {
             r->reply.number = 1;
             r->reply.id = r->admin->id;
@@ -424,27 +433,27 @@ run(struct broker *b, struct client *c, struct request *r, uint64_t *ret_tag)
         return st;
     }
     struct bulk bulk = bulk_of(b, r->admin);
-    st = bulk_run(b, part, &bulk, r->admin->bulk.is_dry, &result);
+    st = bulk_execute(b, lq, &bulk, r->admin->bulk.is_dry, &result);
     if (st != ST_OK) /* ST_CORRUPT is an invalid record here, not a damaged message. */
         return st == ST_CORRUPT ? ST_INVALID : st;
     r->reply.number = result.count;
     r->reply.has_more = result.has_more;
     r->reply.id = result.seen;
-    *ret_tag = result.batch;
+    *ret_required_batch = result.batch;
     return ST_OK;
 }
 
 void
 admin_bulk(struct broker *b, struct client *c, struct request *r)
 {
-    uint64_t tag = 0;
-    bool needs_run = r->admin->command == ADMIN_REDRIVE && !r->admin->bulk.is_dry &&
-                     c->part->queue->subscription != NULL;
+    uint64_t required_batch = 0;
+    bool needs_task = r->admin->command == ADMIN_REDRIVE && !r->admin->bulk.is_dry &&
+                      c->lq->queue->subscription != NULL;
     unsigned code = r->code != 0 ? r->code
-                    : needs_run  ? FAILURE_BY_RUN
-                                 : code_of(run(b, c, r, &tag));
+                    : needs_task ? FAILURE_NEEDS_TASK
+                                 : code_of(task(b, c, r, &required_batch));
     if (code != 0)
         reply_refuse(b, c, r, code, batch_barrier(b));
     else
-        reply_ok(b, c, r, REPLY_BULK, tag);
+        reply_ok(b, c, r, REPLY_BULK, required_batch);
 }

@@ -19,15 +19,15 @@ is_of_dlq(enum admin_command command)
 
 struct message *
 admin_find_message(const struct broker *b,
-                   const struct part *part,
+                   const struct leader_queue *lq,
                    const struct admin_fields *fields)
 {
     if (!fields->has_id)
         return NULL;
     if (is_of_dlq(fields->command))
-        return dead_letters_find(b->state, part->queue, &fields->id);
-    struct message *m = queue_message(part->queue, &fields->id);
-    return m != NULL && m->place != PLACE_DEAD ? m : NULL;
+        return dead_letters_find(b->state, lq->queue, &fields->id);
+    struct message *m = queue_message(lq->queue, &fields->id);
+    return m != NULL && m->state != MESSAGE_DEAD ? m : NULL;
 }
 
 static struct message_view
@@ -36,7 +36,7 @@ view_of(const struct message *m)
     return (struct message_view){
         .id = m->id,
         .fields = m->fields,
-        .is_damaged = m->place == PLACE_DEAD && m->dead_reason == DEAD_DAMAGED,
+        .is_damaged = m->state == MESSAGE_DEAD && m->dead_reason == DEAD_DAMAGED,
     };
 }
 
@@ -48,7 +48,7 @@ admin_read_message(struct message *m, struct request *r)
         return FAILURE_NO_MEMORY;
     *view = view_of(m);
     view->body = blob_get(m->body);
-    view->death = story_death(m);
+    view->dead_letter = message_dead_letter_info(m);
     r->reply.shape = REPLY_MESSAGE;
     r->reply.id = m->id;
     r->reply.rows = view;
@@ -57,18 +57,21 @@ admin_read_message(struct message *m, struct request *r)
 }
 
 unsigned
-admin_read_story(const struct broker *b, const struct part *part, struct request *r)
+admin_read_message_history(const struct broker *b,
+                           const struct leader_queue *lq,
+                           struct request *r)
 {
     const struct message *m =
-        r->admin->has_id ? story_find(b->state, part->queue, &r->admin->id) : NULL;
+        r->admin->has_id ? message_history_find(b->state, lq->queue, &r->admin->id)
+                         : NULL;
     if (m == NULL)
         return FAILURE_NO_MESSAGE;
-    struct message_story *story = mem_try_alloc(sizeof *story);
-    if (story == NULL)
+    struct history_report *history_report = mem_try_alloc(sizeof *history_report);
+    if (history_report == NULL)
         return FAILURE_NO_MEMORY;
-    message_story(part->queue, m, b->clock.time_ms, story);
-    r->reply.shape = REPLY_STORY;
-    r->reply.story = story;
+    message_history_report(lq->queue, m, b->clock.time_ms, history_report);
+    r->reply.shape = REPLY_MESSAGE_HISTORY;
+    r->reply.history_report = history_report;
     return 0;
 }
 
@@ -124,12 +127,12 @@ is_in_page(const struct message *m, const struct admin_fields *fields)
 }
 
 /* Which dead letters a detailed list is about. */
-static struct record_sweep
+static struct record_bulk
 filter_of(const struct admin_bulk *bulk, uint64_t now_ms)
 {
     uint64_t older_ms = (uint64_t)1000 * bulk->older_secs;
-    struct record_sweep filter = {
-        .places = SWEEP_DEAD | SWEEP_WAITING | SWEEP_HELD,
+    struct record_bulk filter = {
+        .states = BULK_STATE_DEAD | BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT,
         .reasons = bulk->reasons,
         .key = slice_of(bulk->key, bulk->key_size),
     };
@@ -138,76 +141,79 @@ filter_of(const struct admin_bulk *bulk, uint64_t now_ms)
     return filter;
 }
 
-/* Rows of those that fit; looks at LIMIT_SWEEP_MESSAGES at most. */
+/* Rows of those that fit; looks at LIMIT_BULK_MESSAGES at most. */
 static void
-fill_page(const struct listed *l, uint64_t now_ms, uint32_t most, struct request *r)
+fill_page(const struct listed *l, uint64_t now_ms, uint32_t max, struct request *r)
 {
-    const struct record_sweep filter = filter_of(&r->admin->bulk, now_ms);
+    const struct record_bulk filter = filter_of(&r->admin->bulk, now_ms);
     const struct message *m = page_begin(l, r->admin);
     struct reply *reply = &r->reply;
-    for (uint32_t looked = 0; reply->row_count < most &&
-                              looked < LIMIT_SWEEP_MESSAGES && is_in_page(m, r->admin);
-         looked++, m = beside(l, &m->id, false)) {
+    for (uint32_t scanned = 0; reply->row_count < max &&
+                               scanned < LIMIT_BULK_MESSAGES && is_in_page(m, r->admin);
+         scanned++, m = beside(l, &m->id, false)) {
         reply->id = m->id;
-        if (!sweep_fits(&filter, m))
+        if (!bulk_matches(&filter, m))
             continue;
         struct message_view *row = &reply->rows[reply->row_count++];
         *row = view_of(m);
         if (reply->is_detailed) {
-            row->dead_reason = trail_death_name(trail_death(m, &row->dead_ms));
-            row->dead_text = trail_get_text(m);
+            row->dead_reason =
+                msg_history_dead_reason_name(msg_history_dead_reason(m, &row->dead_ms));
+            row->dead_text = msg_history_get_text(m);
         }
     }
     reply->has_more = is_in_page(m, r->admin);
 }
 
-_Static_assert(LIMIT_LIST_COUNT <= LIMIT_SWEEP_MESSAGES,
+_Static_assert(LIMIT_LIST_COUNT <= LIMIT_BULK_MESSAGES,
                "a page without a filter is full");
 
 unsigned
-admin_read_list(const struct broker *b, const struct part *part, struct request *r)
+admin_read_list(const struct broker *b,
+                const struct leader_queue *lq,
+                struct request *r)
 {
     const struct admin_fields *fields = r->admin;
-    const struct queue *q = part->queue;
+    const struct queue *q = lq->queue;
     const struct queue *dlq = dead_letters_queue(b->state, q);
     bool is_dead = is_of_dlq(fields->command);
     struct listed l = {{is_dead ? &q->dead : &q->messages}, 1};
     if (is_dead && dlq != NULL)
         l.trees[l.count++] = &dlq->messages;
     uint64_t all = is_dead ? dead_letters_count(b->state, q) : q->messages.count;
-    uint32_t most = fields->count < LIMIT_LIST_COUNT ? fields->count : LIMIT_LIST_COUNT;
-    if (most > all)
-        most = (uint32_t)all;
+    uint32_t max = fields->count < LIMIT_LIST_COUNT ? fields->count : LIMIT_LIST_COUNT;
+    if (max > all)
+        max = (uint32_t)all;
     r->reply.shape = REPLY_LIST;
     r->reply.is_detailed = fields->is_detailed;
-    if (most == 0)
+    if (max == 0)
         return 0;
-    r->reply.rows = mem_try_calloc(most, sizeof *r->reply.rows);
+    r->reply.rows = mem_try_calloc(max, sizeof *r->reply.rows);
     if (r->reply.rows == NULL)
         return FAILURE_NO_MEMORY;
-    fill_page(&l, b->clock.time_ms, most, r);
+    fill_page(&l, b->clock.time_ms, max, r);
     return 0;
 }
 
 unsigned
-admin_read_config(const struct part *part, struct request *r)
+admin_read_config(const struct leader_queue *lq, struct request *r)
 {
-    const struct queue *q = part->queue;
-    uint64_t *config = mem_try_calloc(SETTING_MANUAL_COUNT + 1, sizeof *config);
+    const struct queue *q = lq->queue;
+    uint64_t *config = mem_try_calloc(SETTING_BASE_COUNT + 1, sizeof *config);
     if (config == NULL)
         return FAILURE_NO_MEMORY;
-    for (unsigned id = 0; id < SETTING_MANUAL_COUNT; id++)
+    for (unsigned id = 0; id < SETTING_BASE_COUNT; id++)
         config[id] = q->settings[id];
-    config[SETTING_MANUAL_COUNT] = q->counts.memory_bytes;
+    config[SETTING_BASE_COUNT] = q->counts.memory_bytes;
     r->reply.shape = REPLY_CONFIG;
     r->reply.config = config;
     return 0;
 }
 
 unsigned
-admin_check_day(const struct part *part, struct request *r)
+admin_check_day(const struct leader_queue *lq, struct request *r)
 {
-    uint64_t created_ms = part->queue->created_ms;
+    uint64_t created_ms = lq->queue->created_ms;
     if (!r->admin->has_date || r->admin->day >= created_ms / STATS_DAY_MS)
         return 0;
     r->reply.number = created_ms;
@@ -215,12 +221,14 @@ admin_check_day(const struct part *part, struct request *r)
 }
 
 unsigned
-admin_read_history(const struct broker *b, const struct part *part, struct request *r)
+admin_read_stats_history(const struct broker *b,
+                         const struct leader_queue *lq,
+                         struct request *r)
 {
     bool is_usage = r->admin->command == ADMIN_GETUSAGE;
-    struct history_view *rows = NULL;
+    struct stats_row_view *rows = NULL;
     uint32_t count = 0;
-    enum status status = stats_read(b, part, is_usage, r->admin->day, &rows, &count);
+    enum status status = stats_read(b, lq, is_usage, r->admin->day, &rows, &count);
     if (status != ST_OK)
         return FAILURE_NO_MEMORY;
     if (r->admin->flag && count > 0) {

@@ -7,23 +7,26 @@
 #include "rpc/rpc.h"
 
 struct broker;
-struct part;
+struct leader_queue;
 
 /* The message of a command: a dead one for the DLQ's commands, else a waiting or held
  * one. NULL when there is none, or no id. */
 struct message *admin_find_message(const struct broker *b,
-                                   const struct part *part,
+                                   const struct leader_queue *lq,
                                    const struct admin_fields *fields);
 unsigned admin_read_message(struct message *m, struct request *r);
 /* Of one in any place. FAILURE_NO_MESSAGE: there is none. */
-unsigned
-admin_read_story(const struct broker *b, const struct part *part, struct request *r);
-unsigned
-admin_read_list(const struct broker *b, const struct part *part, struct request *r);
-unsigned admin_read_config(const struct part *part, struct request *r);
+unsigned admin_read_message_history(const struct broker *b,
+                                    const struct leader_queue *lq,
+                                    struct request *r);
+unsigned admin_read_list(const struct broker *b,
+                         const struct leader_queue *lq,
+                         struct request *r);
+unsigned admin_read_config(const struct leader_queue *lq, struct request *r);
 /* FAILURE_NO_DATA for a day before the queue's first. */
-unsigned admin_check_day(const struct part *part, struct request *r);
-unsigned
-admin_read_history(const struct broker *b, const struct part *part, struct request *r);
+unsigned admin_check_day(const struct leader_queue *lq, struct request *r);
+unsigned admin_read_stats_history(const struct broker *b,
+                                  const struct leader_queue *lq,
+                                  struct request *r);
 
 #endif

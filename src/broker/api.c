@@ -11,88 +11,91 @@
 #include "queue/subscription.h"
 
 void
-call_answer(struct broker *b, struct call *call, uint64_t tag)
+api_reply(struct broker *b, struct api_request *request, uint64_t required_batch)
 {
-    effect_post(b, NULL, &call->parcel, tag);
+    outbox_post(b, NULL, &request->rpc, required_batch);
 }
 
 void
-call_refuse(struct broker *b, struct call *call, unsigned code)
+api_refuse(struct broker *b, struct api_request *request, unsigned code)
 {
     b->refusals[code - FAILURE_FIRST]++;
-    call->code = (uint16_t)code;
-    call_answer(b, call, batch_barrier(b));
+    request->code = (uint16_t)code;
+    api_reply(b, request, batch_barrier(b));
 }
 
 /* A lease of no time ends here. Leases that ended before this millisecond and are still
  * there were more than a turn's share, and are left to their timer. */
 void
-call_catch_up(struct broker *b, struct part *part)
+api_catch_up(struct broker *b, struct leader_queue *lq)
 {
-    const struct message *first = leased_first(part->queue);
+    const struct message *first = leased_first(lq->queue);
     if (first != NULL && first->until_ms == b->clock.time_ms) {
-        leases_expire(b, part);
-        dispatch(b, part);
+        leases_expire(b, lq);
+        dispatch(b, lq);
     }
-    if (expiry_is_due(b, part))
-        expiry_step(b, part);
+    if (expiry_is_due(b, lq))
+        expiry_step(b, lq);
 }
 
 static bool
-may_browse(const struct broker *b, const struct queue *q, const struct call *call)
+may_browse(const struct broker *b,
+           const struct queue *q,
+           const struct api_request *request)
 {
-    return call->verb == CALL_RECEIVE && call->verdict.may_browse && q != NULL &&
-           subscription_of_dlq(b->state, q) != NULL;
+    return request->operation == API_RECEIVE && request->verdict.may_browse &&
+           q != NULL && subscription_of_dlq(b->state, q) != NULL;
 }
 
 void
-call_handle(struct broker *b, struct call *call)
+api_handle(struct broker *b, struct api_request *request)
 {
     const struct queue *q =
-        state_queue_by_name(b->state, slice_of(call->queue, call->queue_size));
-    if (access_denies(b->state, q, &call->verdict)) {
-        if (!may_browse(b, q, call)) {
-            call_refuse(b, call, FAILURE_DLQ_RIGHT);
+        state_queue_by_name(b->state, slice_of(request->queue, request->queue_size));
+    if (access_denies(b->state, q, &request->verdict)) {
+        if (!may_browse(b, q, request)) {
+            api_refuse(b, request, FAILURE_DLQ_PERMISSION);
             return;
         }
-        call->flags |= CALL_BROWSES;
+        request->flags |= API_BROWSES;
     }
-    if (call->verb >= CALL_QUEUE_CREATE && call->verb <= CALL_QUEUE_SOURCES) {
-        call_queue(b, call);
-        return;
-    }
-    if (q == NULL || (q->topic != NULL && call->verb != CALL_SEND)) {
-        call_refuse(b, call, q == NULL ? FAILURE_NO_QUEUE : FAILURE_IS_TOPIC);
+    if (request->operation >= API_QUEUE_CREATE &&
+        request->operation <= API_QUEUE_SOURCES) {
+        api_queue(b, request);
         return;
     }
-    part_of(q)->used_ms = b->clock.time_ms;
-    switch (call->verb) {
-    case CALL_SEND:
-        call_send(b, part_of(q), call);
+    if (q == NULL || (q->topic != NULL && request->operation != API_SEND)) {
+        api_refuse(b, request, q == NULL ? FAILURE_NO_QUEUE : FAILURE_IS_TOPIC);
         return;
-    case CALL_RECEIVE:
-    case CALL_PEEK:
-        call_receive(b, part_of(q), call);
+    }
+    leader_queue_of(q)->used_ms = b->clock.time_ms;
+    switch (request->operation) {
+    case API_SEND:
+        api_send(b, leader_queue_of(q), request);
         return;
-    case CALL_DELETE:
-    case CALL_EXTEND:
-        call_settle(b, part_of(q), call);
+    case API_RECEIVE:
+    case API_PEEK:
+        api_receive(b, leader_queue_of(q), request);
         return;
-    case CALL_PURGE:
-        call_purge(b, part_of(q), call);
+    case API_DELETE:
+    case API_EXTEND:
+        api_settle(b, leader_queue_of(q), request);
         return;
-    case CALL_MOVE_START:
-    case CALL_MOVE_LIST:
-    case CALL_MOVE_CANCEL:
-        call_move(b, part_of(q), call);
+    case API_PURGE:
+        api_purge(b, leader_queue_of(q), request);
         return;
-    case CALL_QUEUE_CREATE:
-    case CALL_QUEUE_SET:
-    case CALL_QUEUE_GET:
-    case CALL_QUEUE_DELETE:
-    case CALL_QUEUE_LIST:
-    case CALL_QUEUE_SOURCES:
+    case API_MOVE_START:
+    case API_MOVE_LIST:
+    case API_MOVE_CANCEL:
+        api_move(b, leader_queue_of(q), request);
+        return;
+    case API_QUEUE_CREATE:
+    case API_QUEUE_SET:
+    case API_QUEUE_GET:
+    case API_QUEUE_DELETE:
+    case API_QUEUE_LIST:
+    case API_QUEUE_SOURCES:
         break;
     }
-    call_refuse(b, call, FAILURE_COMMAND);
+    api_refuse(b, request, FAILURE_COMMAND);
 }

@@ -7,55 +7,55 @@
 #include "broker/task.h"
 
 static unsigned
-start(struct broker *b, const struct queue *q, struct call *call)
+start(struct broker *b, const struct queue *q, struct api_request *request)
 {
-    struct run_spec spec = {
-        .kind = RUN_MOVE,
-        .rate = call->rate,
-        .target = slice_of(call->target, call->target_size),
+    struct task_spec spec = {
+        .kind = TASK_MOVE,
+        .rate = request->rate,
+        .target = slice_of(request->target, request->target_size),
     };
     if (!queue_is_dead_target(b->state, q))
         return FAILURE_NO_SOURCE;
-    call_catch_up(b, part_of(q));
-    unsigned code = broker_start_run(b, q, &spec);
+    api_catch_up(b, leader_queue_of(q));
+    unsigned code = broker_start_task(b, q, &spec);
     if (code == 0)
-        call->runs[call->run_count++] = *run_by_age(q, 0);
+        request->tasks[request->task_count++] = *task_by_age(q, 0);
     return code;
 }
 
 static unsigned
-cancel(struct broker *b, const struct queue *q, struct call *call)
+cancel(struct broker *b, const struct queue *q, struct api_request *request)
 {
-    unsigned code = broker_cancel_run(b, q, &call->run);
+    unsigned code = broker_cancel_task(b, q, &request->task);
     if (code == 0)
-        call->runs[call->run_count++] = *run_by_id(q, &call->run);
+        request->tasks[request->task_count++] = *task_by_id(q, &request->task);
     return code;
 }
 
 static void
-list(const struct queue *q, struct call *call)
+list(const struct queue *q, struct api_request *request)
 {
-    const struct queue_run *run;
-    for (uint32_t age = 0; (run = run_by_age(q, age)) != NULL; age++)
-        if (run->kind == RUN_MOVE && call->run_count < call->count)
-            call->runs[call->run_count++] = *run;
+    const struct queue_task *task;
+    for (uint32_t age = 0; (task = task_by_age(q, age)) != NULL; age++)
+        if (task->kind == TASK_MOVE && request->task_count < request->count)
+            request->tasks[request->task_count++] = *task;
 }
 
 void
-call_move(struct broker *b, struct part *part, struct call *call)
+api_move(struct broker *b, struct leader_queue *lq, struct api_request *request)
 {
     unsigned code = 0;
-    call->runs = mem_try_calloc(RUNS_KEPT, sizeof *call->runs);
-    if (call->runs == NULL)
+    request->tasks = mem_try_calloc(TASKS_RETAINED, sizeof *request->tasks);
+    if (request->tasks == NULL)
         code = FAILURE_NO_MEMORY;
-    else if (call->verb == CALL_MOVE_START)
-        code = start(b, part->queue, call);
-    else if (call->verb == CALL_MOVE_CANCEL)
-        code = cancel(b, part->queue, call);
+    else if (request->operation == API_MOVE_START)
+        code = start(b, lq->queue, request);
+    else if (request->operation == API_MOVE_CANCEL)
+        code = cancel(b, lq->queue, request);
     else
-        list(part->queue, call);
+        list(lq->queue, request);
     if (code != 0)
-        call_refuse(b, call, code);
+        api_refuse(b, request, code);
     else
-        call_answer(b, call, batch_barrier(b));
+        api_reply(b, request, batch_barrier(b));
 }

@@ -16,7 +16,7 @@
 #define PURGE_AGAIN_MS 60000
 
 struct purge {
-    struct call *call;
+    struct api_request *request;
     struct uuid last; /* the newest there was when it was asked */
     struct uuid seen; /* done up to here */
     bool has_seen;
@@ -37,79 +37,79 @@ newest_id(const struct queue *q)
 }
 
 /* Its call is the caller's again. */
-static struct call *
-end(struct part *part)
+static struct api_request *
+end(struct leader_queue *lq)
 {
-    struct call *call = part->purge->call;
-    mem_free(part->purge);
-    part->purge = NULL;
-    return call;
+    struct api_request *request = lq->purge->request;
+    mem_free(lq->purge);
+    lq->purge = NULL;
+    return request;
 }
 
 /* Dedupids go first: so what is sent again meanwhile is new, and stays. */
 static void
-sweep(struct broker *b, struct part *part)
+bulk(struct broker *b, struct leader_queue *lq)
 {
-    struct purge *purge = part->purge;
-    if (!expiry_forget(b, part, &purge->last)) {
-        timer_set(b, &part->timers[TIMER_PURGE], b->clock.time_ms);
+    struct purge *purge = lq->purge;
+    if (!expiry_forget(b, lq, &purge->last)) {
+        timer_set(b, &lq->timers[TIMER_PURGE], b->clock.time_ms);
         return;
     }
     struct bulk bulk = {
-        .places = SWEEP_WAITING | SWEEP_HELD,
+        .states = BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT,
         .has_after = purge->has_seen,
         .after = purge->seen,
         .has_last = true,
         .last = purge->last,
     };
     struct bulk_result result;
-    broker_set_actor(b, &purge->call->actor);
-    enum status status = bulk_run(b, part, &bulk, false, &result);
+    broker_set_actor(b, &purge->request->actor);
+    enum status status = bulk_execute(b, lq, &bulk, false, &result);
     broker_set_actor(b, NULL);
     assert(status == ST_OK); /* a purge needs no disk space */
     (void)status;
     purge->has_seen = true;
     purge->seen = result.seen;
     if (result.has_more)
-        timer_set(b, &part->timers[TIMER_PURGE], b->clock.time_ms);
+        timer_set(b, &lq->timers[TIMER_PURGE], b->clock.time_ms);
     else
-        call_answer(b, end(part), result.batch);
+        api_reply(b, end(lq), result.batch);
 }
 
 void
-purge_step(struct broker *b, struct part *part)
+purge_step(struct broker *b, struct leader_queue *lq)
 {
-    struct deciding outer = receipts_begin(b, &part->purge->call->parcel, true);
-    sweep(b, part);
-    receipts_end(b, outer);
+    struct deciding outer = reply_log_begin(b, &lq->purge->request->rpc, true);
+    bulk(b, lq);
+    reply_log_end(b, outer);
 }
 
 void
-purge_refuse(struct broker *b, struct part *part, unsigned code)
+purge_refuse(struct broker *b, struct leader_queue *lq, unsigned code)
 {
-    if (part->purge != NULL)
-        call_refuse(b, end(part), code);
+    if (lq->purge != NULL)
+        api_refuse(b, end(lq), code);
 }
 
 void
-purge_drop(struct part *part)
+purge_drop(struct leader_queue *lq)
 {
-    if (part->purge != NULL)
-        parcel_free(&end(part)->parcel);
+    if (lq->purge != NULL)
+        rpc_free(&end(lq)->rpc);
 }
 
 void
-call_purge(struct broker *b, struct part *part, struct call *call)
+api_purge(struct broker *b, struct leader_queue *lq, struct api_request *request)
 {
     uint64_t now_ms = b->clock.time_ms;
-    bool is_soon = part->purged_ms != 0 && now_ms < part->purged_ms + PURGE_AGAIN_MS;
-    if (part->purge != NULL || is_soon) {
-        call_refuse(b, call, FAILURE_PURGED);
+    bool is_soon = lq->purged_ms != 0 && now_ms < lq->purged_ms + PURGE_AGAIN_MS;
+    if (lq->purge != NULL || is_soon) {
+        api_refuse(b, request, FAILURE_PURGED);
         return;
     }
-    part->purged_ms = now_ms;
-    part->purge = mem_calloc(1, sizeof *part->purge);
-    part->purge->call = call;
-    part->purge->last = newest_id(part->queue);
-    sweep(b, part);
+    lq->purged_ms = now_ms;
+    lq->purge = mem_calloc(1, sizeof *lq->purge);
+    lq->purge->request = request;
+    lq->purge->last = newest_id(lq->queue);
+    bulk(b, lq);
 }

@@ -21,108 +21,111 @@
 
 struct poll {
     struct map_node in_polls; /* by whose it is */
-    struct list_node in_part;
-    struct part *part;
-    struct call *call;
+    struct list_node in_leader_queue;
+    struct leader_queue *lq;
+    struct api_request *request;
     struct timer timer;
 };
 
 static void
-describe(const struct broker *b, const struct message *m, struct call_message *out)
+describe(const struct broker *b, const struct message *m, struct api_message *out)
 {
-    const struct queue *origin =
-        m->given.origin == 0 ? NULL : state_queue(b->state, m->given.origin);
-    *out = (struct call_message){
-        .handle = {m->id, m->given.lease},
+    const struct queue *origin = m->delivery.source_queue == 0
+                                     ? NULL
+                                     : state_queue(b->state, m->delivery.source_queue);
+    *out = (struct api_message){
+        .handle = {m->id, m->delivery.lease},
         .body = blob_get(m->body),
         .fields = m->fields,
         .deliveries = m->deliveries,
         .sequence = uuid7_sequence(&m->id),
-        .first_ms = m->given.first_ms,
-        .until_ms = m->place == PLACE_LEASED ? m->until_ms : 0,
-        .death = story_death(m),
+        .first_ms = m->delivery.first_ms,
+        .until_ms = m->state == MESSAGE_LEASED ? m->until_ms : 0,
+        .dead_letter = message_dead_letter_info(m),
     };
     if (origin != NULL)
-        memcpy(out->origin, origin->name, strlen(origin->name));
+        memcpy(out->source_queue, origin->name, strlen(origin->name));
 }
 
 static uint64_t
-lease_secs(const struct queue *q, const struct call *call)
+lease_secs(const struct queue *q, const struct api_request *request)
 {
-    return call->has_lease ? call->lease_secs : q->settings[SETTING_LEASE_SECS];
+    return request->has_lease ? request->lease_secs : q->settings[SETTING_LEASE_SECS];
 }
 
 /* A door writes its whole answer at once, and escaping can make it six times as long. */
 static bool
-takes_more(const struct call *call)
+takes_more(const struct api_request *request)
 {
-    return call->message_count < call->entries &&
-           call_received_bytes(call) < LIMIT_RECEIVE_BYTES;
+    return request->message_count < request->entries &&
+           api_request_received_bytes(request) < LIMIT_RECEIVE_BYTES;
 }
 
 static uint64_t
-give(struct broker *b, const struct queue *q, struct call *call)
+give(struct broker *b, const struct queue *q, struct api_request *request)
 {
-    uint64_t secs = lease_secs(q, call);
-    uint64_t tag = TAG_NONE;
+    uint64_t secs = lease_secs(q, request);
+    uint64_t required_batch = BATCH_NONE;
     struct message *m = NULL;
-    while (takes_more(call)) {
-        m = expiry_next_ready(b, part_of(q), m);
+    while (takes_more(request)) {
+        m = expiry_next_ready(b, leader_queue_of(q), m);
         if (m == NULL)
             break;
         uint64_t rests_on = lease_begin(b, m, secs);
-        tag = rests_on > tag ? rests_on : tag;
-        describe(b, m, &call->messages[call->message_count++]);
+        required_batch = rests_on > required_batch ? rests_on : required_batch;
+        describe(b, m, &request->messages[request->message_count++]);
     }
-    return tag;
+    return required_batch;
 }
 
 static uint64_t
-show(struct broker *b, const struct queue *q, struct call *call)
+show(struct broker *b, const struct queue *q, struct api_request *request)
 {
     const struct message *m = NULL;
-    unsigned left = LIMIT_SWEEP_MESSAGES;
-    while (takes_more(call) && left-- > 0 &&
-           (m = waiting_ripe(q, m, b->clock.time_ms)) != NULL)
+    unsigned left = LIMIT_BULK_MESSAGES;
+    while (takes_more(request) && left-- > 0 &&
+           (m = waiting_due(q, m, b->clock.time_ms)) != NULL)
         if (!message_is_expired(m, b->clock.time_ms))
-            describe(b, m, &call->messages[call->message_count++]);
+            describe(b, m, &request->messages[request->message_count++]);
     return batch_barrier(b);
 }
 
 /* SQS has neither a peek nor pages, so each call goes on after the last, in a circle. */
 static uint64_t
-browse(struct broker *b, const struct queue *q, struct call *call)
+browse(struct broker *b, const struct queue *q, struct api_request *request)
 {
-    struct uuid *last = &part_of(q)->browsed;
+    struct uuid *last = &leader_queue_of(q)->browsed;
     struct tree_node *node = message_ids_lower(&q->messages, last, true);
     if (node == NULL)
         node = tree_first(&q->messages);
-    for (unsigned left = LIMIT_SWEEP_MESSAGES;
-         node != NULL && takes_more(call) && left > 0; left--, node = tree_next(node)) {
+    for (unsigned left = LIMIT_BULK_MESSAGES;
+         node != NULL && takes_more(request) && left > 0;
+         left--, node = tree_next(node)) {
         const struct message *m = CONTAINER_OF(node, struct message, in_ids);
         *last = m->id;
         if (message_is_expired(m, b->clock.time_ms))
             continue;
-        describe(b, m, &call->messages[call->message_count]);
-        call->messages[call->message_count++].handle.lease = 0;
+        describe(b, m, &request->messages[request->message_count]);
+        request->messages[request->message_count++].handle.lease = 0;
     }
     return batch_barrier(b);
 }
 
 /* A message is ready: as many as there are and it wants. */
 static void
-serve(struct broker *b, const struct queue *q, struct call *call)
+serve(struct broker *b, const struct queue *q, struct api_request *request)
 {
-    call->messages = mem_try_calloc(call->entries, sizeof *call->messages);
-    if (call->messages == NULL) {
-        call_refuse(b, call, FAILURE_NO_MEMORY);
+    request->messages = mem_try_calloc(request->entries, sizeof *request->messages);
+    if (request->messages == NULL) {
+        api_refuse(b, request, FAILURE_NO_MEMORY);
         return;
     }
-    if ((call->flags & CALL_BROWSES) != 0)
-        call_answer(b, call, browse(b, q, call));
+    if ((request->flags & API_BROWSES) != 0)
+        api_reply(b, request, browse(b, q, request));
     else
-        call_answer(b, call,
-                    call->verb == CALL_PEEK ? show(b, q, call) : give(b, q, call));
+        api_reply(b, request,
+                  request->operation == API_PEEK ? show(b, q, request)
+                                                 : give(b, q, request));
 }
 
 /* --- Waiting --- */
@@ -136,84 +139,88 @@ poll_of(struct map_node *node)
 static bool
 is_of_conn(const void *key, const struct map_node *node)
 {
-    const struct parcel *own = &CONTAINER_OF(node, struct poll, in_polls)->call->parcel;
-    const struct parcel *other = key;
+    const struct rpc_msg *own =
+        &CONTAINER_OF(node, struct poll, in_polls)->request->rpc;
+    const struct rpc_msg *other = key;
     return own->conn == other->conn && own->origin == other->origin;
 }
 
 static void
-poll_begin(struct broker *b, struct part *part, struct call *call, uint64_t secs)
+poll_begin(struct broker *b,
+           struct leader_queue *lq,
+           struct api_request *request,
+           uint64_t secs)
 {
     struct poll *poll = mem_calloc(1, sizeof *poll);
-    poll->call = call;
-    poll->part = part;
+    poll->request = request;
+    poll->lq = lq;
     poll->timer.kind = TIMER_POLL;
     poll->timer.owner = poll;
-    map_insert(&b->polls, &poll->in_polls, map_hash_u64(call->parcel.conn));
-    list_push_back(origin_is_paused(b, call->parcel.origin) ? &part->paused_polls
-                                                            : &part->polls,
-                   &poll->in_part);
-    part->poll_count++;
+    map_insert(&b->polls, &poll->in_polls, map_hash_u64(request->rpc.conn));
+    list_push_back(origin_is_paused(b, request->rpc.origin) ? &lq->paused_polls
+                                                            : &lq->polls,
+                   &poll->in_leader_queue);
+    lq->poll_count++;
     uint64_t wait_ms = (b->clock.is_slowed ? 500 : 1000) * secs;
     timer_set(b, &poll->timer, b->clock.time_ms + wait_ms);
 }
 
 /* Its call is the caller's again. */
-static struct call *
+static struct api_request *
 poll_take(struct broker *b, struct poll *poll)
 {
-    struct call *call = poll->call;
+    struct api_request *request = poll->request;
     timer_cancel(b, &poll->timer);
-    list_remove(&poll->in_part);
-    poll->part->poll_count--;
+    list_remove(&poll->in_leader_queue);
+    poll->lq->poll_count--;
     map_remove(&b->polls, &poll->in_polls);
     mem_free(poll);
-    return call;
+    return request;
 }
 
 /* Returns a paused poll only if there is no other. */
 static struct poll *
-first_poll(const struct part *part)
+first_poll(const struct leader_queue *lq)
 {
-    struct list_node *node = list_first(&part->polls);
+    struct list_node *node = list_first(&lq->polls);
     if (node == NULL)
-        node = list_first(&part->paused_polls);
-    return node == NULL ? NULL : CONTAINER_OF(node, struct poll, in_part);
+        node = list_first(&lq->paused_polls);
+    return node == NULL ? NULL : CONTAINER_OF(node, struct poll, in_leader_queue);
 }
 
 void
-polls_serve(struct broker *b, struct part *part)
+polls_serve(struct broker *b, struct leader_queue *lq)
 {
-    struct call *call = poll_take(b, first_poll(part));
-    struct deciding outer = receipts_begin(b, &call->parcel, false);
-    serve(b, part->queue, call);
-    receipts_end(b, outer);
+    struct api_request *request = poll_take(b, first_poll(lq));
+    struct deciding outer = reply_log_begin(b, &request->rpc, false);
+    serve(b, lq->queue, request);
+    reply_log_end(b, outer);
 }
 
 void
 poll_end(struct broker *b, struct poll *poll)
 {
-    call_answer(b, poll_take(b, poll), batch_read_tag(b));
+    api_reply(b, poll_take(b, poll), batch_required_for_read(b));
 }
 
 void
-poll_forget(struct broker *b, const struct parcel *closed)
+poll_forget(struct broker *b, const struct rpc_msg *closed)
 {
     struct map_node *node;
     while ((node = map_find(&b->polls, map_hash_u64(closed->conn), closed,
                             is_of_conn)) != NULL)
-        parcel_free(&poll_take(b, poll_of(node))->parcel);
+        rpc_free(&poll_take(b, poll_of(node))->rpc);
 }
 
 /* Resumed polls go to the front, because they have missed their turns. */
 void
-polls_pause_origin(struct part *part, uint16_t origin, bool is_paused)
+polls_pause_origin(struct leader_queue *lq, uint16_t origin, bool is_paused)
 {
-    struct list *from = is_paused ? &part->polls : &part->paused_polls;
-    struct list_node *before =
-        is_paused ? &part->paused_polls.head : part->polls.head.next;
+    struct list *from = is_paused ? &lq->polls : &lq->paused_polls;
+    struct list_node *before = is_paused ? &lq->paused_polls.head : lq->polls.head.next;
     LIST_FOREACH_SAFE (node, from) {
-        if (CONTAINER_OF(node, struct poll, in_part)->call->parcel.origin != origin)
+        if (CONTAINER_OF(node, struct poll, in_leader_queue)->request->rpc.origin !=
+            origin)
             continue;
         list_remove(node);
         list_insert_before(before, node);
@@ -221,59 +228,60 @@ polls_pause_origin(struct part *part, uint16_t origin, bool is_paused)
 }
 
 void
-polls_forget_origin(struct broker *b, struct part *part, uint16_t origin)
+polls_forget_origin(struct broker *b, struct leader_queue *lq, uint16_t origin)
 {
-    polls_pause_origin(part, origin, true);
-    LIST_FOREACH_SAFE (node, &part->paused_polls) {
-        struct poll *poll = CONTAINER_OF(node, struct poll, in_part);
-        if (poll->call->parcel.origin == origin)
-            parcel_free(&poll_take(b, poll)->parcel);
+    polls_pause_origin(lq, origin, true);
+    LIST_FOREACH_SAFE (node, &lq->paused_polls) {
+        struct poll *poll = CONTAINER_OF(node, struct poll, in_leader_queue);
+        if (poll->request->rpc.origin == origin)
+            rpc_free(&poll_take(b, poll)->rpc);
     }
 }
 
 void
-polls_refuse(struct broker *b, struct part *part, unsigned code)
+polls_refuse(struct broker *b, struct leader_queue *lq, unsigned code)
 {
     struct poll *poll;
-    while ((poll = first_poll(part)) != NULL)
-        call_refuse(b, poll_take(b, poll), code);
+    while ((poll = first_poll(lq)) != NULL)
+        api_refuse(b, poll_take(b, poll), code);
 }
 
 void
-polls_drop(struct broker *b, struct part *part)
+polls_drop(struct broker *b, struct leader_queue *lq)
 {
     struct poll *poll;
-    while ((poll = first_poll(part)) != NULL)
-        parcel_free(&poll_take(b, poll)->parcel);
+    while ((poll = first_poll(lq)) != NULL)
+        rpc_free(&poll_take(b, poll)->rpc);
 }
 
 /* Also what its key holds back may be seen. */
 static bool
-has_any(struct broker *b, const struct queue *q, const struct call *call)
+has_any(struct broker *b, const struct queue *q, const struct api_request *request)
 {
     uint64_t now_ms = b->clock.time_ms;
-    if ((call->flags & CALL_BROWSES) != 0)
+    if ((request->flags & API_BROWSES) != 0)
         return q->messages.count > 0;
-    return (call->verb == CALL_PEEK ? waiting_ripe(q, NULL, now_ms)
-                                    : expiry_next_ready(b, part_of(q), NULL)) != NULL;
+    return (request->operation == API_PEEK
+                ? waiting_due(q, NULL, now_ms)
+                : expiry_next_ready(b, leader_queue_of(q), NULL)) != NULL;
 }
 
 void
-call_receive(struct broker *b, struct part *part, struct call *call)
+api_receive(struct broker *b, struct leader_queue *lq, struct api_request *request)
 {
-    const struct queue *q = part->queue;
+    const struct queue *q = lq->queue;
     uint64_t wait_secs =
-        call->has_wait ? call->wait_secs : q->settings[SETTING_WAIT_SECS];
+        request->has_wait ? request->wait_secs : q->settings[SETTING_WAIT_SECS];
     if (wait_secs > LIMIT_WAIT_SECS)
         wait_secs = LIMIT_WAIT_SECS;
-    call_catch_up(b, part);
-    bool has_messages = !expiry_is_due(b, part) && has_any(b, q, call);
-    if (has_messages && !origin_is_paused(b, call->parcel.origin))
-        serve(b, q, call);
+    api_catch_up(b, lq);
+    bool has_messages = !expiry_is_due(b, lq) && has_any(b, q, request);
+    if (has_messages && !origin_is_paused(b, request->rpc.origin))
+        serve(b, q, request);
     else if (has_messages && wait_secs == 0)
-        poll_begin(b, part, call, PAUSED_WAIT_SECS);
+        poll_begin(b, lq, request, PAUSED_WAIT_SECS);
     else if (wait_secs == 0)
-        call_answer(b, call, batch_read_tag(b));
+        api_reply(b, request, batch_required_for_read(b));
     else
-        poll_begin(b, part, call, wait_secs);
+        poll_begin(b, lq, request, wait_secs);
 }

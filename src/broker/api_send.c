@@ -8,7 +8,7 @@
 
 /* What the call left to the queue. */
 static void
-complete(const struct queue *q, struct call_send *send)
+complete(const struct queue *q, struct api_send *send)
 {
     struct message_fields *f = &send->publish.fields;
     f->durability = (uint8_t)q->settings[SETTING_DEFAULT_DURABILITY];
@@ -24,7 +24,7 @@ complete(const struct queue *q, struct call_send *send)
 
 /* 0, or what is wrong with the message by itself. */
 static unsigned
-check(const struct queue *q, const struct call_send *send)
+check(const struct queue *q, const struct api_send *send)
 {
     bool is_long = send->counted_bytes > q->settings[SETTING_MAX_MESSAGE_BYTES];
     if (send->is_body_dedup && q->settings[SETTING_CONTENT_DEDUP] == 0)
@@ -35,58 +35,61 @@ check(const struct queue *q, const struct call_send *send)
 /* Takes the message, or finds that it was taken before: then the answer is what it was
  * then, also when there is no room now. Gives what the answer rests on. */
 static uint64_t
-take(struct broker *b, struct part *part, struct call *call, unsigned i)
+take(struct broker *b, struct leader_queue *lq, struct api_request *request, unsigned i)
 {
-    struct call_send *send = &call->send[i];
+    struct api_send *send = &request->send[i];
     struct slice id = slice_of(send->dedup, send->dedup_size);
     uint64_t delay_ms = (uint64_t)1000 * send->publish.fields.delay_secs;
     const struct dedup *first =
-        id.size == 0 ? NULL : dedup_find(part->queue, id, b->clock.time_ms);
-    uint64_t tag = TAG_NONE;
+        id.size == 0 ? NULL : dedup_find(lq->queue, id, b->clock.time_ms);
+    uint64_t required_batch = BATCH_NONE;
     if (first != NULL) {
-        call->results[i].id = first->id;
-        call->results[i].until_ms = first->received_ms + delay_ms;
-        tag = batch_barrier(b);
+        request->results[i].id = first->id;
+        request->results[i].until_ms = first->received_ms + delay_ms;
+        required_batch = batch_barrier(b);
     } else {
-        unsigned code = publish_check(b, part, QUEUE_DISTRIBUTE, &send->publish);
-        call->results[i].code = (uint16_t)code;
+        unsigned code = publish_check(b, lq, QUEUE_DISTRIBUTE, &send->publish);
+        request->results[i].code = (uint16_t)code;
         if (code != 0)
-            return TAG_NONE;
-        call->results[i].id = publish_message(b, part, &send->publish, id, &tag);
-        call->results[i].until_ms = b->clock.time_ms + delay_ms;
+            return BATCH_NONE;
+        request->results[i].id =
+            publish_message(b, lq, &send->publish, id, &required_batch);
+        request->results[i].until_ms = b->clock.time_ms + delay_ms;
     }
-    if (part->queue->topic == NULL)
-        call->results[i].sequence = uuid7_sequence(&call->results[i].id);
-    return tag;
+    if (lq->queue->topic == NULL)
+        request->results[i].sequence = uuid7_sequence(&request->results[i].id);
+    return required_batch;
 }
 
 void
-call_send(struct broker *b, struct part *part, struct call *call)
+api_send(struct broker *b, struct leader_queue *lq, struct api_request *request)
 {
-    const struct queue *q = part->queue;
-    uint64_t tag = TAG_NONE;
-    bool is_whole = (call->flags & CALL_IS_WHOLE) != 0;
+    const struct queue *q = lq->queue;
+    uint64_t required_batch = BATCH_NONE;
+    bool is_complete = (request->flags & API_IS_ATOMIC) != 0;
     uint64_t size_bytes = 0;
-    for (unsigned i = 0; i < call->entries; i++) {
-        unsigned code = check(q, &call->send[i]);
-        size_bytes += code == 0 ? call->send[i].publish.body->size : 0;
-        call->results[i].code = (uint16_t)code;
-        if (code != 0 && is_whole) {
-            call_refuse(b, call, code);
+    for (unsigned i = 0; i < request->entries; i++) {
+        unsigned code = check(q, &request->send[i]);
+        size_bytes += code == 0 ? request->send[i].publish.body->size : 0;
+        request->results[i].code = (uint16_t)code;
+        if (code != 0 && is_complete) {
+            api_refuse(b, request, code);
             return;
         }
     }
-    if (!publish_fits_entry(q, call->entries, size_bytes)) {
-        call_refuse(b, call, FAILURE_REQUEST_SIZE);
+    if (!publish_fits_entry(q, request->entries, size_bytes)) {
+        api_refuse(b, request, FAILURE_REQUEST_SIZE);
         return;
     }
-    for (unsigned i = 0; i < call->entries; i++) {
-        if (call->results[i].code != 0)
+    for (unsigned i = 0; i < request->entries; i++) {
+        if (request->results[i].code != 0)
             continue;
-        complete(q, &call->send[i]);
-        uint64_t rests_on = take(b, part, call, i);
-        tag = rests_on > tag ? rests_on : tag;
+        complete(q, &request->send[i]);
+        uint64_t rests_on = take(b, lq, request, i);
+        required_batch = rests_on > required_batch ? rests_on : required_batch;
     }
-    call_answer(b, call, tag == TAG_NONE ? batch_read_tag(b) : tag);
-    publish_dispatch(b, part);
+    api_reply(b, request,
+              required_batch == BATCH_NONE ? batch_required_for_read(b)
+                                           : required_batch);
+    publish_dispatch(b, lq);
 }

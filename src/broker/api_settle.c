@@ -1,8 +1,8 @@
 /* Deletes messages and changes their leases by receipt handle.
  *
- * The handle of a message's current lease always works. With CALL_TAKES_OVERDUE it also
+ * The handle of a message's current lease always works. With API_ACCEPTS_OVERDUE it also
  * works after the lease has expired, until the message is delivered again, unless the
- * queue is ordered. With CALL_ACCEPTS_OLD_HANDLE any handle of a message deletes it,
+ * queue is ordered. With API_ACCEPTS_OLD_HANDLE any handle of a message deletes it,
  * with two exceptions:
  *
  * 1. Another consumer has the message, and its key holds back other messages. A delete
@@ -29,17 +29,17 @@ static bool
 has_moved_message(const struct state *s,
                   const struct queue *other,
                   const struct queue *q,
-                  const struct call_handle *handle)
+                  const struct api_receipt_handle *handle)
 {
     const struct message *m = queue_message(other, &handle->id);
     if (m == NULL || m->fields.envelope_size == 0)
         return m != NULL;
     /* A topic's message has the same id in all subscriptions. Their copies and their
      * dead letters are different messages. Every move increments the lease number. */
-    if (m->given.lease <= handle->lease)
+    if (m->delivery.lease <= handle->lease)
         return false;
-    if (m->given.origin != 0)
-        return m->given.origin == q->number;
+    if (m->delivery.source_queue != 0)
+        return m->delivery.source_queue == q->number;
     return other->subscription == NULL || queue_dead_target(s, other) == q;
 }
 
@@ -48,8 +48,8 @@ has_moved_message(const struct state *s,
 static bool
 has_task_since(const struct queue *q, const struct uuid *id)
 {
-    const struct queue_run *task;
-    for (uint32_t age = 0; q != NULL && (task = run_by_age(q, age)) != NULL; age++)
+    const struct queue_task *task;
+    for (uint32_t age = 0; q != NULL && (task = task_by_age(q, age)) != NULL; age++)
         if (task->ended_ms == 0 || task->ended_ms >= uuid7_ms(id))
             return true;
     return false;
@@ -62,7 +62,7 @@ has_task_since(const struct queue *q, const struct uuid *id)
 static bool
 is_in_other_queue(const struct state *s,
                   const struct queue *q,
-                  const struct call_handle *handle)
+                  const struct api_receipt_handle *handle)
 {
     const struct queue *dlq = queue_dead_target(s, q);
     if (dlq != NULL && has_moved_message(s, dlq, q, handle))
@@ -86,10 +86,11 @@ is_in_other_queue(const struct state *s,
  * number without a delivery. That can make this function reject a valid handle, but
  * never accept an invalid one. */
 static bool
-is_earlier_handle(const struct message *m, const struct call_handle *handle)
+is_earlier_handle(const struct message *m, const struct api_receipt_handle *handle)
 {
-    return handle->lease > 0 && handle->lease < m->given.lease &&
-           m->given.lease - handle->lease < m->deliveries - m->given.deliveries_before;
+    return handle->lease > 0 && handle->lease < m->delivery.lease &&
+           m->delivery.lease - handle->lease <
+               m->deliveries - m->delivery.deliveries_before;
 }
 
 /* Returns true if m is in flight and prevents the delivery of others with its key. */
@@ -97,8 +98,8 @@ static bool
 blocks_its_key(const struct message *m, uint64_t now_ms)
 {
     uint64_t mode = m->queue->settings[SETTING_KEY_MODE];
-    bool is_in_flight =
-        m->place == PLACE_HELD || (m->place == PLACE_LEASED && m->until_ms > now_ms);
+    bool is_in_flight = m->state == MESSAGE_UNACKED ||
+                        (m->state == MESSAGE_LEASED && m->until_ms > now_ms);
     return is_in_flight && m->fields.key_size > 0 &&
            (mode == KEY_MODE_ORDERED || mode == KEY_MODE_LIMIT);
 }
@@ -106,23 +107,24 @@ blocks_its_key(const struct message *m, uint64_t now_ms)
 /* Returns true if the request may apply the handle to m, which is not a dead letter. */
 static bool
 accepts_handle(const struct message *m,
-               const struct call *call,
-               const struct call_handle *handle,
+               const struct api_request *request,
+               const struct api_receipt_handle *handle,
                uint64_t now_ms)
 {
-    bool is_latest =
-        m->place != PLACE_HELD && handle->lease > 0 && handle->lease == m->given.lease;
-    if (call->verb == CALL_DELETE && (call->flags & CALL_ACCEPTS_OLD_HANDLE) != 0)
+    bool is_latest = m->state != MESSAGE_UNACKED && handle->lease > 0 &&
+                     handle->lease == m->delivery.lease;
+    if (request->operation == API_DELETE &&
+        (request->flags & API_ACCEPTS_OLD_HANDLE) != 0)
         return is_latest ||
                (is_earlier_handle(m, handle) && !blocks_its_key(m, now_ms));
     if (!is_latest)
         return false;
-    if (m->place == PLACE_LEASED && m->until_ms > now_ms)
+    if (m->state == MESSAGE_LEASED && m->until_ms > now_ms)
         return true;
-    if (call->verb == CALL_EXTEND && m->place == PLACE_WAITING &&
-        !waiting_may_be_held(m))
+    if (request->operation == API_EXTEND && m->state == MESSAGE_WAITING &&
+        !waiting_may_be_unacked(m))
         return false;
-    return (call->flags & CALL_TAKES_OVERDUE) != 0 &&
+    return (request->flags & API_ACCEPTS_OVERDUE) != 0 &&
            m->queue->settings[SETTING_KEY_MODE] != KEY_MODE_ORDERED;
 }
 
@@ -131,86 +133,87 @@ accepts_handle(const struct message *m,
 static unsigned
 find(const struct broker *b,
      const struct queue *q,
-     const struct call *call,
+     const struct api_request *request,
      unsigned i,
      struct message **ret_message)
 {
-    const struct call_handle *handle = &call->handles[i];
+    const struct api_receipt_handle *handle = &request->handles[i];
     struct message *m = queue_message(q, &handle->id);
     if (m == NULL)
         return is_in_other_queue(b->state, q, handle) ? FAILURE_NO_LEASE : FAILURE_GONE;
     /* An expired message would be delivered again if the retention were raised before
      * its removal, so a late delete must really remove it. */
     bool is_late_delete =
-        call->verb == CALL_DELETE && (call->flags & CALL_TAKES_OVERDUE) != 0;
+        request->operation == API_DELETE && (request->flags & API_ACCEPTS_OVERDUE) != 0;
     if (!is_late_delete && message_is_expired(m, b->clock.time_ms))
         return FAILURE_GONE;
-    if (m->place == PLACE_DEAD || !accepts_handle(m, call, handle, b->clock.time_ms))
+    if (m->state == MESSAGE_DEAD ||
+        !accepts_handle(m, request, handle, b->clock.time_ms))
         return FAILURE_NO_LEASE;
     *ret_message = m;
     return 0;
 }
 
 static uint64_t
-extend(struct broker *b, struct message *m, struct call *call, unsigned i)
+extend(struct broker *b, struct message *m, struct api_request *request, unsigned i)
 {
-    uint32_t secs = call->handle_secs[i];
-    bool is_renewed = secs > 0 && (call->flags & CALL_RENEWS) != 0;
-    call->results[i].until_ms = b->clock.time_ms + (uint64_t)1000 * secs;
-    call->results[i].lease = m->given.lease;
+    uint32_t secs = request->handle_secs[i];
+    bool is_renewed = secs > 0 && (request->flags & API_RENEWS) != 0;
+    request->results[i].until_ms = b->clock.time_ms + (uint64_t)1000 * secs;
+    request->results[i].lease = m->delivery.lease;
     if (secs > 0) {
         uint64_t batch = lease_extend(b, m, secs, is_renewed);
-        call->results[i].lease = m->given.lease;
+        request->results[i].lease = m->delivery.lease;
         return batch;
     }
-    return m->place == PLACE_LEASED ? return_released(b, m, b->clock.time_ms)
-                                    : batch_read_tag(b);
+    return m->state == MESSAGE_LEASED ? requeue_released(b, m, b->clock.time_ms)
+                                      : batch_required_for_read(b);
 }
 
 /* Deletes m and returns the batch that the reply waits for. If a connected consumer has
  * m, that consumer is notified as it is after an administrator's delete. */
 static uint64_t
-finish(struct broker *b, struct part *part, struct message *m)
+finish(struct broker *b, struct leader_queue *lq, struct message *m)
 {
-    if (m->place == PLACE_HELD) {
-        uint64_t batch = admin_take_away(b, part, m, ADMIN_DELMSG);
-        return batch == TAG_NONE ? batch_barrier(b) : batch;
+    if (m->state == MESSAGE_UNACKED) {
+        uint64_t batch = admin_revoke(b, lq, m, ADMIN_DELMSG);
+        return batch == BATCH_NONE ? batch_barrier(b) : batch;
     }
-    delay_message_leaves(part, m);
-    return settle_message(b, part, m, true);
+    delay_message_leaves(lq, m);
+    return settle_message(b, lq, m, true);
 }
 
 void
-call_settle(struct broker *b, struct part *part, struct call *call)
+api_settle(struct broker *b, struct leader_queue *lq, struct api_request *request)
 {
-    uint64_t tag = TAG_NONE;
-    for (unsigned i = 0; i < call->entries; i++) {
+    uint64_t required_batch = BATCH_NONE;
+    for (unsigned i = 0; i < request->entries; i++) {
         struct message *m = NULL;
         uint64_t rests_on;
-        unsigned code = find(b, part->queue, call, i, &m);
-        call->results[i].code = (uint16_t)code;
+        unsigned code = find(b, lq->queue, request, i, &m);
+        request->results[i].code = (uint16_t)code;
         if (code != 0)
             rests_on = batch_barrier(b); /* never stale */
-        else if (call->verb == CALL_EXTEND)
-            rests_on = extend(b, m, call, i);
+        else if (request->operation == API_EXTEND)
+            rests_on = extend(b, m, request, i);
         else
-            rests_on = finish(b, part, m);
-        tag = rests_on > tag ? rests_on : tag;
+            rests_on = finish(b, lq, m);
+        required_batch = rests_on > required_batch ? rests_on : required_batch;
     }
-    call_answer(b, call, tag);
-    dispatch(b, part);
+    api_reply(b, request, required_batch);
+    dispatch(b, lq);
 }
 
 void
-call_release(struct broker *b, struct call *call)
+request_release(struct broker *b, struct api_request *request)
 {
     const struct queue *q =
-        state_queue_by_name(b->state, slice_of(call->queue, call->queue_size));
-    for (unsigned i = 0; q != NULL && i < call->entries; i++) {
-        struct message *m = queue_message(q, &call->handles[i].id);
-        if (m != NULL && m->place == PLACE_LEASED &&
-            m->given.lease == call->handles[i].lease)
-            (void)return_to_place(b, m); /* this also schedules a dispatch */
+        state_queue_by_name(b->state, slice_of(request->queue, request->queue_size));
+    for (unsigned i = 0; q != NULL && i < request->entries; i++) {
+        struct message *m = queue_message(q, &request->handles[i].id);
+        if (m != NULL && m->state == MESSAGE_LEASED &&
+            m->delivery.lease == request->handles[i].lease)
+            (void)requeue_in_place(b, m); /* this also schedules a dispatch */
     }
-    parcel_free(&call->parcel);
+    rpc_free(&request->rpc);
 }

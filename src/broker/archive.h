@@ -31,7 +31,7 @@ void broker_archive_was_read(struct broker *b, uint64_t id, struct blob *bytes);
 /* The disks are filling up: drops the oldest segments of all topics, at least so many
  * bytes if there are as many, but 256 segments at most. Gives how many bytes it were. For
  * a broker that leads. */
-uint64_t broker_shed_archives(struct broker *b, uint64_t size_bytes);
+uint64_t broker_trim_archives(struct broker *b, uint64_t size_bytes);
 /* An operator gives up the oldest so many segments of the topic of that number, which has
  * them. For a broker that leads. */
 void broker_drop_segments(struct broker *b, uint32_t topic, uint32_t count);

@@ -69,7 +69,7 @@ finish(struct broker *b, struct draft *d)
     record.queue = 0;
     record.event = d->fields;
     record.event.details = slice_of(d->details.data, d->details.size);
-    assert(batch_flight(&b->batches, batch_open_number(b))->is_sync);
+    assert(batch_slot(&b->batches, batch_open_number(b))->is_sync);
     batch_add(b, NULL, &record); /* first: it may borrow from an event that goes */
     b->event_totals.dropped += events_add(b->state, &record.event);
     b->event_totals.added[d->fields.action]++;
@@ -90,11 +90,11 @@ static void
 put_setting(const struct broker *b, struct draft *d, enum setting_id id, uint64_t value)
 {
     const char *name = setting_info(id)->name;
-    if (id == SETTING_DEAD_LETTERS_TO) {
+    if (id == SETTING_DEAD_LETTER_QUEUE) {
         const struct queue *target = state_queue(b->state, (uint32_t)value);
         json_put_string(&d->w, name, target == NULL ? "" : target->name);
-    } else if (setting_word(id, value).size > 0) {
-        json_put_text(&d->w, name, setting_word(id, value));
+    } else if (setting_value_name(id, value).size > 0) {
+        json_put_text(&d->w, name, setting_value_name(id, value));
     } else {
         json_put_u64(&d->w, name, value);
     }
@@ -231,24 +231,25 @@ put_choice(struct draft *d, struct slice key, uint8_t reasons, bool is_by_text)
     json_array_begin(&d->w, "reasons");
     for (unsigned reason = DEAD_NACK; reason < DEAD_REASONS; reason++)
         if ((reasons & 1u << reason) != 0)
-            json_put_string(&d->w, NULL, trail_reason(trail_of_death(reason)));
+            json_put_string(&d->w, NULL,
+                            msg_history_reason(msg_history_kind_of_reason(reason)));
     json_array_end(&d->w);
 }
 
 void
-audit_sweep(struct broker *b,
-            const struct queue *q,
-            const struct record_sweep *sweep,
-            bool is_by_text,
-            uint32_t count)
+audit_bulk(struct broker *b,
+           const struct queue *q,
+           const struct record_bulk *bulk,
+           bool is_by_text,
+           uint32_t count)
 {
     struct draft d;
     enum event_action purge =
-        sweep->places == SWEEP_DEAD ? EVENT_DLQ_PURGE : EVENT_PURGE;
-    begin(b, &d, sweep->is_redrive ? EVENT_REDRIVE : purge, q);
+        bulk->states == BULK_STATE_DEAD ? EVENT_DLQ_PURGE : EVENT_PURGE;
+    begin(b, &d, bulk->is_redrive ? EVENT_REDRIVE : purge, q);
     json_put_u64(&d.w, "count", count);
-    put_choice(&d, sweep->key, sweep->reasons, is_by_text);
-    put_unless_zero(&d, "to_ms", sweep->before_ms);
+    put_choice(&d, bulk->key, bulk->reasons, is_by_text);
+    put_unless_zero(&d, "to_ms", bulk->before_ms);
     finish(b, &d);
 }
 
@@ -257,9 +258,9 @@ audit_sweep(struct broker *b,
 static void
 take_starter(const struct state *s, struct draft *d, uint64_t started_ms)
 {
-    const struct kept_event *e = events_newest(s);
+    const struct stored_event *e = events_newest(s);
     for (; e != NULL && e->fields.at_ms >= started_ms; e = events_prev(e)) {
-        if (e->fields.action == EVENT_RUN_START &&
+        if (e->fields.action == EVENT_TASK_START &&
             e->fields.details.size > d->details.size &&
             memcmp(e->fields.details.data, d->details.data, d->details.size) == 0) {
             d->fields.actor_kind = e->fields.actor_kind;
@@ -271,35 +272,35 @@ take_starter(const struct state *s, struct draft *d, uint64_t started_ms)
 }
 
 void
-audit_run(struct broker *b,
-          const struct queue *q,
-          const struct queue_run *run,
-          bool is_by_text)
+audit_task(struct broker *b,
+           const struct queue *q,
+           const struct queue_task *task,
+           bool is_by_text)
 {
-    bool has_ended = run->state != RUN_RUNNING;
+    bool has_ended = task->state != TASK_RUNNING;
     char id[UUID_TEXT_SIZE + 1] = "";
     struct draft d;
-    if (run->kind == RUN_DRY_REPLAY)
+    if (task->kind == TASK_DRY_REPLAY)
         return;
-    begin(b, &d, has_ended ? EVENT_RUN_END : EVENT_RUN_START, q);
-    uuid_format(&run->id, id);
+    begin(b, &d, has_ended ? EVENT_TASK_END : EVENT_TASK_START, q);
+    uuid_format(&task->id, id);
     json_put_string(&d.w, "task", id);
     if (has_ended && b->actor.kind == ACTOR_CLUSTER)
-        take_starter(b->state, &d, run->started_ms);
-    json_put_string(&d.w, "kind", run_kind_name(run->kind));
+        take_starter(b->state, &d, task->started_ms);
+    json_put_string(&d.w, "kind", task_kind_name(task->kind));
     if (has_ended) {
-        json_put_string(&d.w, "state", run_state_name(run->state));
-        json_put_u64(&d.w, "moved", run->moved);
+        json_put_string(&d.w, "state", task_state_name(task->state));
+        json_put_u64(&d.w, "moved", task->moved);
     }
-    json_put_u64(&d.w, "total", run->total);
-    put_unless_zero(&d, "from_ms", run->from_ms);
-    json_put_u64(&d.w, "to_ms", run->before_ms);
-    put_unless_zero(&d, "rate", run->rate);
-    put_choice(&d, slice_of(run->key, run->key_size), run->reasons, is_by_text);
-    if (run->target != 0)
-        json_put_string(&d.w, "target", run->target_name);
-    if (run->state == RUN_FAILED)
-        json_put_string(&d.w, "failure", failure_text(run->failure));
+    json_put_u64(&d.w, "total", task->total);
+    put_unless_zero(&d, "from_ms", task->from_ms);
+    json_put_u64(&d.w, "to_ms", task->before_ms);
+    put_unless_zero(&d, "rate", task->rate);
+    put_choice(&d, slice_of(task->key, task->key_size), task->reasons, is_by_text);
+    if (task->target != 0)
+        json_put_string(&d.w, "target", task->target_name);
+    if (task->state == TASK_FAILED)
+        json_put_string(&d.w, "failure", failure_text(task->failure));
     finish(b, &d);
 }
 
@@ -319,14 +320,15 @@ audit_trim(struct broker *b,
 }
 
 void
-audit_shed(struct broker *b)
+audit_space_trims(struct broker *b)
 {
     broker_set_actor(b, NULL);
     LIST_FOREACH (node, &b->state->queues) {
-        struct part *part = part_of(CONTAINER_OF(node, struct queue, in_state));
-        if (part->shed_bytes > 0)
-            audit_trim(b, part->queue, EVENT_SHED, part->shed_bytes);
-        part->shed_bytes = 0;
+        struct leader_queue *lq =
+            leader_queue_of(CONTAINER_OF(node, struct queue, in_state));
+        if (lq->trim_bytes > 0)
+            audit_trim(b, lq->queue, EVENT_TRIMMED, lq->trim_bytes);
+        lq->trim_bytes = 0;
     }
 }
 
@@ -334,25 +336,27 @@ audit_shed(struct broker *b)
 static uint64_t
 due_ms(const struct queue *q, uint64_t untold, uint64_t noticed_ms)
 {
-    return untold == 0 ? UINT64_MAX
-                       : noticed_ms + 1000 * q->settings[SETTING_NOTICE_SECS];
+    return untold == 0
+               ? UINT64_MAX
+               : noticed_ms + 1000 * q->settings[SETTING_NOTIFICATION_INTERVAL_SECS];
 }
 
 static uint64_t
 missed_since(const struct queue *q)
 {
-    return q->subscription == NULL ? 0
-                                   : q->subscription->fields.missed - q->noticed.missed;
+    return q->subscription == NULL
+               ? 0
+               : q->subscription->fields.missed - q->notified.missed;
 }
 
 void
-notices_schedule(struct broker *b, struct part *part)
+notifications_schedule(struct broker *b, struct leader_queue *lq)
 {
-    const struct queue *q = part->queue;
-    uint64_t dead_ms = due_ms(q, q->noticed.dead_since, q->noticed.dead_ms);
-    uint64_t missed_ms = due_ms(q, missed_since(q), q->noticed.missed_ms);
+    const struct queue *q = lq->queue;
+    uint64_t dead_ms = due_ms(q, q->notified.dead_since, q->notified.dead_ms);
+    uint64_t missed_ms = due_ms(q, missed_since(q), q->notified.missed_ms);
     uint64_t at_ms = dead_ms < missed_ms ? dead_ms : missed_ms;
-    struct timer *timer = &part->timers[TIMER_NOTICE];
+    struct timer *timer = &lq->timers[TIMER_NOTIFICATION];
     /* One that is due would be put off by a millisecond with each death. */
     bool is_due = heap_is_linked(&timer->node) && timer->node.at <= b->clock.time_ms;
     if (at_ms != UINT64_MAX && !is_due)
@@ -375,19 +379,19 @@ tell_growth(struct broker *b,
 }
 
 void
-notices_tell(struct broker *b, struct part *part)
+notifications_send(struct broker *b, struct leader_queue *lq)
 {
-    const struct queue *q = part->queue;
-    if (b->notices++ >= TURN_NOTICES) {
-        timer_set(b, &part->timers[TIMER_NOTICE],
-                  b->clock.time_ms + b->notices / TURN_NOTICES);
+    const struct queue *q = lq->queue;
+    if (b->notifications++ >= TICK_NOTIFICATIONS_MAX) {
+        timer_set(b, &lq->timers[TIMER_NOTIFICATION],
+                  b->clock.time_ms + b->notifications / TICK_NOTIFICATIONS_MAX);
         return;
     }
-    if (due_ms(q, q->noticed.dead_since, q->noticed.dead_ms) <= b->clock.time_ms)
-        tell_growth(b, q, EVENT_DEAD_LETTERS, q->noticed.dead_since,
+    if (due_ms(q, q->notified.dead_since, q->notified.dead_ms) <= b->clock.time_ms)
+        tell_growth(b, q, EVENT_DEAD_LETTERS, q->notified.dead_since,
                     queue_dead_letters(b->state, q));
-    if (due_ms(q, missed_since(q), q->noticed.missed_ms) <= b->clock.time_ms)
+    if (due_ms(q, missed_since(q), q->notified.missed_ms) <= b->clock.time_ms)
         tell_growth(b, q, EVENT_MISSED, missed_since(q),
                     q->subscription->fields.missed);
-    notices_schedule(b, part);
+    notifications_schedule(b, lq);
 }

@@ -9,7 +9,7 @@
 #include "queue/state.h"
 
 struct broker;
-struct part;
+struct leader_queue;
 
 /* Copies it. What is decided from now on is this actor's, until the next call of this or
  * of broker_tick(). NULL: the cluster's. broker_handle() does it for its parcels. */
@@ -28,19 +28,19 @@ void
 audit_subscription(struct broker *b, const struct queue *q, enum event_action action);
 /* A purge or redrive of so many messages. is_by_text: they were chosen by a consumer's
  * text, which is not for every reader of the log. */
-void audit_sweep(struct broker *b,
-                 const struct queue *q,
-                 const struct record_sweep *sweep,
-                 bool is_by_text,
-                 uint32_t count);
+void audit_bulk(struct broker *b,
+                const struct queue *q,
+                const struct record_bulk *bulk,
+                bool is_by_text,
+                uint32_t count);
 /* A start or an end. A run that ends by itself ends in the name of who started it. */
-void audit_run(struct broker *b,
-               const struct queue *q,
-               const struct queue_run *run,
-               bool is_by_text);
+void audit_task(struct broker *b,
+                const struct queue *q,
+                const struct queue_task *task,
+                bool is_by_text);
 /* Archives have made room on the disks: an event for each part with shed_bytes. */
-void audit_shed(struct broker *b);
-/* EVENT_SHED or EVENT_DROP of one topic, once it is applied. */
+void audit_space_trims(struct broker *b);
+/* EVENT_TRIMMED or EVENT_DROP of one topic, once it is applied. */
 void audit_trim(struct broker *b,
                 const struct queue *q,
                 enum event_action action,
@@ -48,8 +48,8 @@ void audit_trim(struct broker *b,
 
 /* Dead letters and missed messages: the first notice at once, then one in notification-interval-secs for
  * all that came meanwhile. Sets the part's timer if there is something to tell. */
-void notices_schedule(struct broker *b, struct part *part);
-/* TIMER_NOTICE. */
-void notices_tell(struct broker *b, struct part *part);
+void notifications_schedule(struct broker *b, struct leader_queue *lq);
+/* TIMER_NOTIFICATION. */
+void notifications_send(struct broker *b, struct leader_queue *lq);
 
 #endif

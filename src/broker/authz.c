@@ -12,20 +12,20 @@
 static const struct record_access *
 find_key(const struct broker *b, const struct login_fields *login)
 {
-    const struct kept_access *kept =
+    const struct stored_access *kept =
         access_find(b->state, slice_of(login->username, login->username_size));
     struct slice secret = slice_of(login->password, login->password_size);
     if (kept == NULL)
         return NULL;
     const struct record_access *key = &kept->fields;
-    bool is_good = access_is_same_secret(key->secrets[0], secret) ||
-                   (key->until_ms > b->clock.time_ms &&
-                    access_is_same_secret(key->secrets[1], secret));
-    return is_good ? key : NULL;
+    bool is_valid = access_is_same_secret(key->secrets[0], secret) ||
+                    (key->until_ms > b->clock.time_ms &&
+                     access_is_same_secret(key->secrets[1], secret));
+    return is_valid ? key : NULL;
 }
 
 bool
-rights_take_key(const struct broker *b,
+authz_check_key(const struct broker *b,
                 struct client *c,
                 const struct login_fields *login)
 {
@@ -37,14 +37,16 @@ rights_take_key(const struct broker *b,
 }
 
 void
-rights_of(const struct broker *b, const struct client *c, struct access_key *ret_key)
+authz_permissions_of(const struct broker *b,
+                     const struct client *c,
+                     struct access_key *ret_key)
 {
     *ret_key = (struct access_key){.rule_count = 0};
     if (c->key_login == NULL) {
         struct access_rule *rule = &ret_key->rules[ret_key->rule_count++];
-        rule->rights = ACCESS_PUBLISH | ACCESS_INSPECT | ACCESS_MANAGE;
-        rule->pattern_size = (uint8_t)strlen(c->part->queue->name);
-        memcpy(rule->pattern, c->part->queue->name, rule->pattern_size);
+        rule->permissions = ACCESS_PUBLISH | ACCESS_INSPECT | ACCESS_MANAGE;
+        rule->pattern_size = (uint8_t)strlen(c->lq->queue->name);
+        memcpy(rule->pattern, c->lq->queue->name, rule->pattern_size);
         return;
     }
     const struct record_access *key = find_key(b, c->key_login);
@@ -54,16 +56,16 @@ rights_of(const struct broker *b, const struct client *c, struct access_key *ret
 }
 
 uint64_t
-rights_mark(const struct login_secret *login)
+authz_login_fingerprint(const struct login_secret *login)
 {
     return get_u64(login->salt) | 1;
 }
 
 void
-rights_actor(const struct client *c, struct actor *ret_actor)
+authz_actor(const struct client *c, struct actor *ret_actor)
 {
     const struct login_fields *key = c->key_login;
-    const struct login_secret *own = &c->part->queue->logins[ROLE_ADMIN];
+    const struct login_secret *own = &c->lq->queue->logins[ROLE_ADMIN];
     if (key != NULL)
         actor_set(ret_actor, ACTOR_KEY, VIA_WSS,
                   slice_of(key->username, key->username_size));
@@ -73,7 +75,7 @@ rights_actor(const struct client *c, struct actor *ret_actor)
 }
 
 uint8_t
-rights_needed_for(enum admin_command command)
+authz_needed_for(enum admin_command command)
 {
     switch (command) {
     case ADMIN_GETLIVESTATS:
@@ -81,7 +83,7 @@ rights_needed_for(enum admin_command command)
     case ADMIN_GETUSAGE:
     case ADMIN_GETCFG:
     case ADMIN_AUDIT:
-    case ADMIN_NOTICES:
+    case ADMIN_NOTIFICATIONS:
     case ADMIN_REMOTE: /* each asks for more */
         return ACCESS_TO_SEE;
     case ADMIN_GETMSGS:
@@ -105,15 +107,15 @@ rights_needed_for(enum admin_command command)
 }
 
 bool
-rights_allow(const struct broker *b, const struct client *c, enum admin_command command)
+authz_allow(const struct broker *b, const struct client *c, enum admin_command command)
 {
-    const struct queue *q = c->part->queue;
+    const struct queue *q = c->lq->queue;
     struct access_verdict verdict;
     struct access_key key;
     if (c->key_login == NULL)
         return true;
-    rights_of(b, c, &key);
-    return access_judge(&key, slice_from_text(q->name), rights_needed_for(command),
+    authz_permissions_of(b, c, &key);
+    return access_check(&key, slice_from_text(q->name), authz_needed_for(command),
                         &verdict) &&
            !access_denies(b->state, q, &verdict);
 }

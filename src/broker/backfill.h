@@ -11,29 +11,29 @@
 #define REPLAY_WAITING_MESSAGES 10000
 #define REPLAY_WAITING_BYTES    (8u << 20)
 
-struct part;
+struct leader_queue;
 
 /* Its owner embeds it, and sets the first two. */
-struct feeder {
-    struct part *part;   /* of the subscription */
-    struct timer *timer; /* the owner's: the next step */
-    struct reading *reading;
-    uint64_t batch;      /* of its last step */
-    uint64_t going_ms;   /* when it got on last */
-    uint64_t failing_ms; /* since when its reads fail; 0: they do not */
-    uint32_t need_bytes; /* the next message is longer than a read; or 0 */
+struct backfill {
+    struct leader_queue *lq; /* of the subscription */
+    struct timer *timer;     /* the owner's: the next step */
+    struct backfill_read *reading;
+    uint64_t batch;       /* of its last step */
+    uint64_t progress_ms; /* when it got on last */
+    uint64_t failing_ms;  /* since when its reads fail; 0: they do not */
+    uint32_t need_bytes;  /* the next message is longer than a read; or 0 */
     bool is_suspect;
-    bool lacks_room;     /* when it looked last */
+    bool is_full;        /* when it looked last */
     struct uuid awaited; /* the next message is still in the subscription */
 };
 
 /* One of the broker's ARCHIVE_READS. */
-struct reading {
-    struct feeder *feeder; /* NULL: free */
+struct backfill_read {
+    struct backfill *backfill; /* NULL: free */
     struct archive_read read;
     uint64_t batch; /* must be committed before its bytes are in a file */
     bool is_taken;
-    bool is_answered;
+    bool is_replied;
     struct blob *bytes; /* the answer */
     struct bytes tail;  /* what was published right after them since */
 };
@@ -46,25 +46,25 @@ struct feed_result {
 };
 
 /* One step of a replay, of at most so many messages. The caller sets the timer. */
-struct feed_result feeder_replay(struct broker *b,
-                                 struct feeder *f,
-                                 const struct queue_run *run,
-                                 uint32_t most);
-void feeder_fini(struct feeder *f);
-/* As broker_run_waits_for(). */
-const char *feeder_waits_for(const struct broker *b, const struct feeder *f);
+struct feed_result backfill_replay(struct broker *b,
+                                   struct backfill *f,
+                                   const struct queue_task *task,
+                                   uint32_t max);
+void backfill_fini(struct backfill *f);
+/* As broker_task_waits_for(). */
+const char *backfill_waits_for(const struct broker *b, const struct backfill *f);
 /* The part's TIMER_CATCH_UP has fired. */
-void feeder_catch_up(struct broker *b, struct part *part);
+void backfill_catch_up(struct broker *b, struct leader_queue *lq);
 /* A message was published to that topic. */
-void feeders_hear(struct broker *b,
-                  const struct queue *topic,
-                  const struct record_publish *publish);
+void backfills_on_publish(struct broker *b,
+                          const struct queue *topic,
+                          const struct record_publish *publish);
 
 /* Whether a replay or a new subscription may begin at that time. */
 bool
 topic_reaches_back(const struct broker *b, const struct queue *topic, uint64_t from_ms);
 /* For one more message, of any size. */
-bool subscription_has_room(const struct broker *b, const struct queue *q);
+bool subscription_has_capacity(const struct broker *b, const struct queue *q);
 /* Applies and adds a SUBSCRIPTION_SET. */
 void subscription_decide(struct broker *b,
                          const struct queue *q,

@@ -11,8 +11,8 @@
 
 #define RING_FIRST   16
 #define COPY_BYTES   512 /* so a turn makes about 16,000 copies at most */
-#define JOURNAL_KEY  ((uint64_t)1 << 63)
-#define OPEN_MOST_MS 1000 /* ids of a batch stay near its stamp (LIMIT_ID_AHEAD_MS) */
+#define UNDO_LOG_KEY ((uint64_t)1 << 63)
+#define OPEN_MAX_MS  1000 /* ids of a batch stay near its stamp (LIMIT_ID_AHEAD_MS) */
 
 void
 batches_init(struct batches *s)
@@ -36,8 +36,8 @@ batches_fini(struct batches *s)
     s->ring = NULL;
 }
 
-struct flight *
-batch_flight(const struct batches *s, uint64_t number)
+struct batch_slot *
+batch_slot(const struct batches *s, uint64_t number)
 {
     assert(number >= s->first && number <= s->open);
     return &s->ring[number & (s->capacity - 1)];
@@ -47,15 +47,15 @@ void
 batches_drop(struct batches *s)
 {
     for (uint64_t number = s->first; number <= s->open; number++) {
-        struct flight *flight = batch_flight(s, number);
-        parcel_chain_free(&flight->effects);
+        struct batch_slot *flight = batch_slot(s, number);
+        rpc_list_free(&flight->outbox);
         blob_put(flight->entry);
-        bytes_fini(&flight->loans);
-        *flight = (struct flight){0};
+        bytes_fini(&flight->body_refs);
+        *flight = (struct batch_slot){0};
     }
     s->open++; /* what was open will not be committed under its number */
     s->first = s->to_submit = s->to_take = s->open;
-    *batch_flight(s, s->open) = (struct flight){0}; /* that of an older batch */
+    *batch_slot(s, s->open) = (struct batch_slot){0}; /* that of an older batch */
     s->closed_bytes = s->copies = 0;
     bytes_clear(&s->bytes);
 }
@@ -64,9 +64,9 @@ static void
 grow(struct batches *s)
 {
     size_t capacity = s->capacity * 2;
-    struct flight *ring = mem_calloc(capacity, sizeof *ring);
+    struct batch_slot *ring = mem_calloc(capacity, sizeof *ring);
     for (uint64_t number = s->first; number < s->open; number++)
-        ring[number & (capacity - 1)] = *batch_flight(s, number);
+        ring[number & (capacity - 1)] = *batch_slot(s, number);
     mem_free(s->ring);
     s->ring = ring;
     s->capacity = capacity;
@@ -74,10 +74,10 @@ grow(struct batches *s)
 
 /* The journal's mark moves applied, which is a log index and not yet known. */
 static void
-mark_journal(struct state *s, uint64_t number, uint64_t stamp_ms)
+mark_undo_log(struct state *s, uint64_t number, uint64_t timestamp_ms)
 {
     uint64_t applied = s->applied;
-    journal_mark(s, JOURNAL_KEY | number, stamp_ms);
+    undo_log_mark(s, UNDO_LOG_KEY | number, timestamp_ms);
     s->applied = applied;
 }
 
@@ -86,63 +86,63 @@ close_open(struct broker *b)
 {
     struct batches *s = &b->batches;
     assert(s->bytes.size > 0);
-    struct flight *flight = batch_flight(s, s->open);
-    receipts_write(b);
+    struct batch_slot *flight = batch_slot(s, s->open);
+    reply_log_write(b);
     assert(s->bytes.size <= LIMIT_ENTRY_BYTES); /* See "Entry size" in batch.h. */
     flight->entry = blob_copy(slice_of(s->bytes.data, s->bytes.size));
     s->closed_bytes += s->bytes.size;
     bytes_clear(&s->bytes);
-    mark_journal(b->state, s->open, flight->stamp_ms);
+    mark_undo_log(b->state, s->open, flight->timestamp_ms);
     s->open++;
     if (s->open - s->first >= s->capacity)
         grow(s);
-    *batch_flight(s, s->open) = (struct flight){0};
+    *batch_slot(s, s->open) = (struct batch_slot){0};
 }
 
 static uint64_t
 begin(struct broker *b, bool is_sync, bool must_close)
 {
     struct batches *s = &b->batches;
-    struct flight *flight = batch_flight(s, s->open);
+    struct batch_slot *flight = batch_slot(s, s->open);
     if (s->bytes.size > 0 && !s->deciding.is_tied &&
         ((must_close && s->pins == 0) || (is_sync && !flight->is_sync))) {
         close_open(b);
-        flight = batch_flight(s, s->open);
+        flight = batch_slot(s, s->open);
     }
     if (s->bytes.size == 0) {
-        bool is_company_near = b->clock.mono_ms - s->company_ms <= BATCH_HOLD_MS;
+        bool is_company_near = b->clock.mono_ms - s->last_urgent_ms <= BATCH_HOLD_MS;
         s->hold_until_ms = is_company_near ? b->clock.mono_ms + BATCH_HOLD_MS : 0;
-        flight->stamp_ms = b->clock.time_ms;
-        entry_begin(&s->bytes, flight->stamp_ms);
+        flight->timestamp_ms = b->clock.time_ms;
+        entry_begin(&s->bytes, flight->timestamp_ms);
     }
     if (is_sync && !flight->is_sync) {
         flight->is_sync = true;
         entry_set_sync(&s->bytes);
     }
-    return flight->stamp_ms;
+    return flight->timestamp_ms;
 }
 
 static bool
 is_large(const struct batches *s)
 {
-    return s->bytes.size + s->receipt_bytes >= LIMIT_ENTRY_CLOSE_BYTES;
+    return s->bytes.size + s->logged_reply_bytes >= LIMIT_ENTRY_CLOSE_BYTES;
 }
 
 uint64_t
 batch_begin(struct broker *b, bool is_sync)
 {
     const struct batches *s = &b->batches;
-    uint64_t stamp_ms = batch_flight(s, s->open)->stamp_ms;
-    uint64_t most_ms = s->deciding.needs_now ? 0 : OPEN_MOST_MS;
-    return begin(b, is_sync, is_large(s) || b->clock.time_ms > stamp_ms + most_ms);
+    uint64_t timestamp_ms = batch_slot(s, s->open)->timestamp_ms;
+    uint64_t max_ms = s->deciding.needs_now ? 0 : OPEN_MAX_MS;
+    return begin(b, is_sync, is_large(s) || b->clock.time_ms > timestamp_ms + max_ms);
 }
 
 uint64_t
 batch_begin_now(struct broker *b, bool is_sync)
 {
     const struct batches *s = &b->batches;
-    uint64_t stamp_ms = batch_flight(s, s->open)->stamp_ms;
-    return begin(b, is_sync, is_large(s) || b->clock.time_ms > stamp_ms);
+    uint64_t timestamp_ms = batch_slot(s, s->open)->timestamp_ms;
+    return begin(b, is_sync, is_large(s) || b->clock.time_ms > timestamp_ms);
 }
 
 void
@@ -160,22 +160,22 @@ batch_unpin(struct broker *b)
 }
 
 struct slice
-batch_add(struct broker *b, struct part *part, const struct record *record)
+batch_add(struct broker *b, struct leader_queue *lq, const struct record *record)
 {
     struct batches *s = &b->batches;
-    struct flight *flight = batch_flight(s, s->open);
+    struct batch_slot *flight = batch_slot(s, s->open);
     struct bytes *bytes = &s->bytes;
-    assert(bytes->size >= RECORD_HEADER_BYTES); /* begun */
+    assert(bytes->size >= ENTRY_HEADER_BYTES); /* begun */
     size_t before = bytes->size;
     entry_add(bytes, record);
-    if (s->deciding.parcel != NULL && record->type != RECORD_NOOP)
+    if (s->deciding.rpc != NULL && record->type != RECORD_NOOP)
         s->deciding.is_tied = true;
-    if (part != NULL)
-        part->written += bytes->size - before;
+    if (lq != NULL)
+        lq->written += bytes->size - before;
     if (record->type != RECORD_ACK && record->type != RECORD_NACK) {
         flight->is_urgent = true;
         if (flight->is_sync)
-            s->company_ms = b->clock.mono_ms;
+            s->last_urgent_ms = b->clock.mono_ms;
     }
     return slice_of(bytes->data + before, bytes->size - before);
 }
@@ -183,35 +183,35 @@ batch_add(struct broker *b, struct part *part, const struct record *record)
 /* A whole struct record is large; only what its type reads is set. */
 void
 batch_add_message(struct broker *b,
-                  struct part *part,
+                  struct leader_queue *lq,
                   enum record_type type,
                   const struct record_message *fields)
 {
     struct record record;
     record.type = type;
-    record.queue = part->queue->number;
+    record.queue = lq->queue->number;
     record.message = *fields;
-    batch_add(b, part, &record);
+    batch_add(b, lq, &record);
 }
 
 void
 batch_add_session(struct broker *b,
-                  struct part *part,
+                  struct leader_queue *lq,
                   enum record_type type,
                   const struct record_session *fields)
 {
     struct record record;
     record.type = type;
-    record.queue = part->queue->number;
+    record.queue = lq->queue->number;
     record.session = *fields;
-    batch_add(b, part, &record);
+    batch_add(b, lq, &record);
 }
 
 void
 batch_set_config(struct broker *b)
 {
     assert(b->batches.bytes.size > 0);
-    batch_flight(&b->batches, b->batches.open)->is_config = true;
+    batch_slot(&b->batches, b->batches.open)->is_config = true;
 }
 
 uint64_t
@@ -221,7 +221,7 @@ batch_open_number(const struct broker *b)
 }
 
 uint64_t
-batch_read_tag(const struct broker *b)
+batch_required_for_read(const struct broker *b)
 {
     return b->batches.bytes.size > 0 ? b->batches.open : b->batches.open - 1;
 }
@@ -236,15 +236,15 @@ batch_barrier(struct broker *b)
         record.queue = 0;
         batch_add(b, NULL, &record);
     }
-    batch_flight(&b->batches, b->batches.open)->is_urgent = true;
+    batch_slot(&b->batches, b->batches.open)->is_urgent = true;
     return b->batches.open;
 }
 
 uint64_t
-batch_held_until(const struct broker *b)
+batch_deferred_until(const struct broker *b)
 {
     const struct batches *s = &b->batches;
-    const struct flight *flight = batch_flight(s, s->open);
+    const struct batch_slot *flight = batch_slot(s, s->open);
     return s->bytes.size > 0 && flight->is_sync && !flight->is_urgent ? s->hold_until_ms
                                                                       : 0;
 }
@@ -267,16 +267,16 @@ broker_take_batch(struct broker *b, uint64_t now_ms, struct batch *ret_batch)
     struct batches *s = &b->batches;
     if (!b->is_leading)
         return false;
-    if (s->to_take == s->open && s->bytes.size > 0 && now_ms >= batch_held_until(b))
+    if (s->to_take == s->open && s->bytes.size > 0 && now_ms >= batch_deferred_until(b))
         close_open(b);
     if (s->to_take == s->open)
         return false;
-    struct flight *flight = batch_flight(s, s->to_take);
+    struct batch_slot *flight = batch_slot(s, s->to_take);
     *ret_batch = (struct batch){
         .number = s->to_take,
         .entry = flight->entry,
         .is_sync = flight->is_sync,
-        .loans = {flight->loans.data, flight->loans.size},
+        .body_refs = {flight->body_refs.data, flight->body_refs.size},
     };
     s->closed_bytes -= flight->entry->size;
     s->copies = 0;
@@ -289,12 +289,12 @@ static void
 commit_first(struct broker *b)
 {
     struct batches *s = &b->batches;
-    struct flight *flight = batch_flight(s, s->first);
-    journal_commit(b->state, JOURNAL_KEY | s->first);
-    bytes_fini(&flight->loans);
-    s->committed_ms = flight->stamp_ms;
+    struct batch_slot *flight = batch_slot(s, s->first);
+    undo_log_commit(b->state, UNDO_LOG_KEY | s->first);
+    bytes_fini(&flight->body_refs);
+    s->committed_ms = flight->timestamp_ms;
     b->config_version += flight->is_config;
-    parcel_chain_move(&b->out, &flight->effects);
+    rpc_list_move(&b->out, &flight->outbox);
     s->first++;
 }
 
@@ -302,7 +302,7 @@ static void
 commit_up_to(struct broker *b, uint64_t index)
 {
     const struct batches *s = &b->batches;
-    while (s->first < s->to_submit && batch_flight(s, s->first)->index <= index)
+    while (s->first < s->to_submit && batch_slot(s, s->first)->index <= index)
         commit_first(b);
     if (index > b->committed_index)
         b->committed_index = index;
@@ -317,8 +317,8 @@ broker_submitted(struct broker *b, uint64_t number, uint64_t index)
     if (!b->is_leading || number < s->to_submit)
         return; /* of a term that has ended */
     assert(number == s->to_submit && number < s->to_take);
-    assert(s->first == s->to_submit || index > batch_flight(s, number - 1)->index);
-    batch_flight(s, number)->index = index;
+    assert(s->first == s->to_submit || index > batch_slot(s, number - 1)->index);
+    batch_slot(s, number)->index = index;
     s->to_submit++;
     if (index > b->state->applied)
         b->state->applied = index;

@@ -55,14 +55,14 @@
                    "these records could exceed the size limit of a log entry")
 
 struct broker;
-struct part;
+struct leader_queue;
 struct batch;
 
-struct flight {
-    struct mail_chain effects; /* parcels that leave when it is committed */
-    struct blob *entry;        /* closed and not taken yet */
-    struct bytes loans;        /* as in struct batch */
-    uint64_t stamp_ms;
+struct batch_slot {
+    struct mail_list outbox; /* parcels that leave when it is committed */
+    struct blob *entry;      /* closed and not taken yet */
+    struct bytes body_refs;  /* as in struct batch */
+    uint64_t timestamp_ms;
     uint64_t index; /* log index once submitted */
     bool is_sync;
     bool is_urgent; /* not acks and nacks alone */
@@ -70,8 +70,8 @@ struct flight {
 };
 
 struct batches {
-    struct flight *ring; /* first to open, by number */
-    size_t capacity;     /* a power of two */
+    struct batch_slot *ring; /* first to open, by number */
+    size_t capacity;         /* a power of two */
     uint64_t first;
     uint64_t to_submit;
     uint64_t to_take;
@@ -81,11 +81,11 @@ struct batches {
     size_t copies;       /* that topics have made since the last one was taken */
     uint32_t pins;       /* batch_pin() */
     struct deciding deciding;
-    size_t receipt_bytes;  /* that the open batch will get when it closes */
-    uint64_t committed_ms; /* stamp of the last committed batch */
+    size_t logged_reply_bytes; /* that the open batch will get when it closes */
+    uint64_t committed_ms;     /* stamp of the last committed batch */
     /* Monotonic. */
-    uint64_t hold_until_ms; /* the open batch, while it is not urgent */
-    uint64_t company_ms;    /* when the last urgent synced record was added */
+    uint64_t hold_until_ms;  /* the open batch, while it is not urgent */
+    uint64_t last_urgent_ms; /* when the last urgent synced record was added */
 };
 
 void batches_init(struct batches *s);
@@ -104,14 +104,14 @@ void batch_unpin(struct broker *b);
 /* part: whose bytes it counts for; NULL = nobody's. Gives those bytes, which are good
  * until the next call here. */
 struct slice
-batch_add(struct broker *b, struct part *part, const struct record *record);
+batch_add(struct broker *b, struct leader_queue *lq, const struct record *record);
 /* Records of one message or session. */
 void batch_add_message(struct broker *b,
-                       struct part *part,
+                       struct leader_queue *lq,
                        enum record_type type,
                        const struct record_message *fields);
 void batch_add_session(struct broker *b,
-                       struct part *part,
+                       struct leader_queue *lq,
                        enum record_type type,
                        const struct record_session *fields);
 /* Marks the open batch: the configuration version moves when it is committed. */
@@ -120,15 +120,15 @@ void batch_set_config(struct broker *b);
 /* The open batch's number. */
 uint64_t batch_open_number(const struct broker *b);
 /* What a refusal or a reading rests on: the last batch that has a record. */
-uint64_t batch_read_tag(const struct broker *b);
+uint64_t batch_required_for_read(const struct broker *b);
 /* The open batch, which gets a NOOP if it has no record yet. */
 uint64_t batch_barrier(struct broker *b);
 /* When the open batch is to be taken, if it may wait; else 0. */
-uint64_t batch_held_until(const struct broker *b);
+uint64_t batch_deferred_until(const struct broker *b);
 /* The open batch is large enough, and cannot close before a request is answered. */
 bool batch_is_overdue(const struct broker *b);
 /* Nothing is open, waiting or in flight. */
 bool batch_is_idle(const struct broker *b);
-struct flight *batch_flight(const struct batches *s, uint64_t number);
+struct batch_slot *batch_slot(const struct batches *s, uint64_t number);
 
 #endif

@@ -40,7 +40,7 @@ broker_new(struct state *state, const struct broker_options *options)
     struct broker *b = mem_calloc(1, sizeof *b);
     b->state = state;
     b->has_ipv4 = options->has_ipv4;
-    b->messages_most =
+    b->messages_max =
         options->messages_bytes == 0 ? UINT64_MAX : options->messages_bytes;
     clock_init(&b->clock, options->seed, options->random_cb, options->random_ctx);
     settings_defaults(TIER_STANDARD, 0, b->queue_settings);
@@ -90,30 +90,31 @@ void
 broker_lead(struct broker *b, uint64_t now_ms, uint64_t time_ms)
 {
     struct state *s = b->state;
-    assert(!b->is_leading && s->journal == NULL);
+    assert(!b->is_leading && s->undo_log == NULL);
     assert(s->epoch_leader != 0); /* the EPOCH entry is applied */
-    s->journal = journal_new();
+    s->undo_log = undo_log_new();
     b->is_leading = true;
-    b->is_held = false;
+    b->is_output_paused = false;
     b->committed_index = s->applied;
-    b->batches.committed_ms = s->stamp_ms;
-    b->volatile_tag = TAG_NONE;
-    b->assigns_left = TURN_ASSIGNS;
+    b->batches.committed_ms = s->timestamp_ms;
+    b->volatile_batch = BATCH_NONE;
+    b->assigns_left = TICK_ASSIGNS_MAX;
     b->config_version++;
     clock_start(&b->clock, now_ms, time_ms, s->epoch_floor_ms + LIMIT_ID_AHEAD_MS);
     LIST_FOREACH (node, &s->queues)
-        part_new(b, CONTAINER_OF(node, struct queue, in_state));
+        leader_queue_new(b, CONTAINER_OF(node, struct queue, in_state));
     LIST_FOREACH (node, &s->queues)
         if (s->has_damaged)
-            admin_bury_damaged(b, part_of(CONTAINER_OF(node, struct queue, in_state)));
+            admin_dead_letter_damaged(
+                b, leader_queue_of(CONTAINER_OF(node, struct queue, in_state)));
 }
 
 static void
-drop_clients(struct broker *b, struct part *part)
+drop_clients(struct broker *b, struct leader_queue *lq)
 {
-    LIST_FOREACH_SAFE (node, &part->clients) {
-        struct client *c = CONTAINER_OF(node, struct client, in_part);
-        c->seat = NULL; /* seats go with the part */
+    LIST_FOREACH_SAFE (node, &lq->clients) {
+        struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
+        c->consumer = NULL; /* seats go with the part */
         client_free(b, c);
     }
 }
@@ -125,8 +126,9 @@ clear_leader_pointers(struct state *s)
     LIST_FOREACH (node, &s->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         q->leader = NULL;
-        for (struct tree_node *n = tree_first(&q->line); n != NULL; n = tree_next(n))
-            CONTAINER_OF(n, struct session, in_line)->leader = NULL;
+        for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
+             n = tree_next(n))
+            CONTAINER_OF(n, struct session, in_session_order)->leader = NULL;
     }
 }
 
@@ -138,17 +140,17 @@ broker_stop_leading(struct broker *b)
         return;
     LIST_FOREACH (node, &s->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        drop_clients(b, part_of(q));
-        part_free(b, part_of(q));
+        drop_clients(b, leader_queue_of(q));
+        leader_queue_free(b, leader_queue_of(q));
     }
     assert(b->clients.count == 0 && b->timers.count == 0 && list_is_empty(&b->dirty));
     batches_drop(&b->batches);
-    receipts_drop(b);
-    parcel_chain_free(&b->out);
+    reply_log_drop(b);
+    rpc_list_free(&b->out);
     state_drop_volatile(s);
-    journal_rollback(s);
-    journal_free(s->journal);
-    s->journal = NULL;
+    undo_log_rollback(s);
+    undo_log_free(s->undo_log);
+    s->undo_log = NULL;
     s->applied = b->committed_index;
     clear_leader_pointers(s);
     b->config_version++;
@@ -160,7 +162,7 @@ fire(struct broker *b, struct timer *timer)
 {
     switch (timer->kind) {
     case TIMER_DELAY:
-        delays_ripen(b, timer->owner);
+        delays_expire(b, timer->owner);
         dispatch(b, timer->owner);
         break;
     case TIMER_SAVED:
@@ -173,8 +175,8 @@ fire(struct broker *b, struct timer *timer)
     case TIMER_USAGE:
         usage_row(b, timer->owner);
         break;
-    case TIMER_NOTICE:
-        notices_tell(b, timer->owner);
+    case TIMER_NOTIFICATION:
+        notifications_send(b, timer->owner);
         break;
     case TIMER_LEASES:
         leases_expire(b, timer->owner);
@@ -188,13 +190,13 @@ fire(struct broker *b, struct timer *timer)
             expiry_step(b, timer->owner);
         break;
     case TIMER_CATCH_UP:
-        feeder_catch_up(b, timer->owner);
+        backfill_catch_up(b, timer->owner);
         break;
     case TIMER_POLL:
         poll_end(b, timer->owner);
         break;
-    case TIMER_RUN:
-        runner_step(b, timer->owner);
+    case TIMER_TASK:
+        task_runner_step(b, timer->owner);
         break;
     case TIMER_PUSH:
         admin_push(b, timer->owner);
@@ -208,7 +210,7 @@ static void
 skip_unused_time(struct broker *b, uint64_t step_ms)
 {
     LIST_FOREACH (node, &b->state->queues)
-        part_of(CONTAINER_OF(node, struct queue, in_state))->used_ms += step_ms;
+        leader_queue_of(CONTAINER_OF(node, struct queue, in_state))->used_ms += step_ms;
 }
 
 void
@@ -226,8 +228,8 @@ broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms)
     if (step_ms >= LARGE_STEP_MS)
         skip_unused_time(b, step_ms);
     broker_set_actor(b, NULL);
-    b->assigns_left = TURN_ASSIGNS;
-    b->rows = b->notices = b->expired = 0;
+    b->assigns_left = TICK_ASSIGNS_MAX;
+    b->rows = b->notifications = b->expired = 0;
     b->released = 0;
     b->leases_ended = 0;
     dispatch_dirty(b);
@@ -237,9 +239,9 @@ broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms)
 }
 
 void
-broker_set_room(struct broker *b, bool has_room)
+broker_set_disk_space(struct broker *b, bool has_capacity)
 {
-    b->is_full = !has_room;
+    b->is_full = !has_capacity;
 }
 
 void
@@ -249,9 +251,9 @@ broker_set_quiet(struct broker *b, bool is_quiet)
 }
 
 void
-broker_set_memory(struct broker *b, bool has_room)
+broker_set_memory(struct broker *b, bool has_capacity)
 {
-    b->is_memory_short = !has_room;
+    b->has_memory_pressure = !has_capacity;
 }
 
 uint64_t
@@ -263,8 +265,8 @@ broker_deadline(const struct broker *b)
         return b->clock.mono_ms;
     const struct heap_node *first = heap_first(&b->timers);
     uint64_t at = first == NULL ? UINT64_MAX : clock_to_mono(&b->clock, first->at);
-    uint64_t held_until_ms = batch_held_until(b);
-    return held_until_ms != 0 && held_until_ms < at ? held_until_ms : at;
+    uint64_t in_flight_until_ms = batch_deferred_until(b);
+    return in_flight_until_ms != 0 && in_flight_until_ms < at ? in_flight_until_ms : at;
 }
 
 uint64_t
@@ -282,7 +284,7 @@ broker_is_settled(const struct broker *b)
 uint64_t
 broker_cluster_time_ms(const struct broker *b)
 {
-    return b->is_leading ? b->clock.time_ms : b->state->stamp_ms;
+    return b->is_leading ? b->clock.time_ms : b->state->timestamp_ms;
 }
 
 uint64_t
@@ -296,46 +298,46 @@ static void
 handle_closed(struct broker *b, struct client *c, struct signal *signal)
 {
     if (c != NULL) {
-        struct part *part = c->part;
+        struct leader_queue *lq = c->lq;
         client_gone(b, c, signal->frames_sent);
-        dispatch(b, part);
+        dispatch(b, lq);
     } else {
-        poll_forget(b, &signal->parcel);
+        poll_forget(b, &signal->rpc);
     }
-    if (signal->parcel.origin != 0)
-        effect_post(b, NULL, &signal->parcel, batch_read_tag(b));
+    if (signal->rpc.origin != 0)
+        outbox_post(b, NULL, &signal->rpc, batch_required_for_read(b));
     else
-        parcel_free(&signal->parcel);
+        rpc_free(&signal->rpc);
 }
 
 /* Which requests fit the connection's role. */
 static bool
-is_for_role(const struct client *c, enum parcel_kind kind)
+is_for_role(const struct client *c, enum rpc_kind kind)
 {
-    if (kind == PARCEL_REFUSED)
+    if (kind == RPC_REFUSED)
         return true;
     if (c->role == ROLE_PUBLISHER)
-        return kind == PARCEL_PUBLISH;
+        return kind == RPC_PUBLISH;
     if (c->role == ROLE_ADMIN)
-        return kind == PARCEL_ADMIN;
+        return kind == RPC_ADMIN;
     return c->type == QUEUE_DISTRIBUTE &&
-           (kind == PARCEL_SETTLE || kind == PARCEL_CAPACITY || kind == PARCEL_LOGOUT);
+           (kind == RPC_SETTLE || kind == RPC_CAPACITY || kind == RPC_LOGOUT);
 }
 
 /* What the parser found, where no lower code of ours can come before it. */
 static unsigned
 parser_code(const struct client *c, const struct request *r)
 {
-    enum parcel_kind kind = r->parcel.kind;
+    enum rpc_kind kind = r->rpc.kind;
     if (!is_for_role(c, kind))
         return FAILURE_INTERNAL;
-    if (kind == PARCEL_SETTLE || kind == PARCEL_ADMIN)
+    if (kind == RPC_SETTLE || kind == RPC_ADMIN)
         return 0; /* theirs to compare */
     if (r->code != 0)
         return r->code;
-    if (kind == PARCEL_REFUSED)
+    if (kind == RPC_REFUSED)
         return FAILURE_INTERNAL;
-    return kind == PARCEL_PUBLISH && r->publish.body == NULL ? FAILURE_NO_BODY : 0;
+    return kind == RPC_PUBLISH && r->publish.body == NULL ? FAILURE_NO_BODY : 0;
 }
 
 static void
@@ -343,119 +345,120 @@ handle_request(struct broker *b, struct client *c, struct request *r)
 {
     unsigned code = parser_code(c, r);
     if (code != 0) {
-        reply_refuse(b, c, r, code, TAG_NONE);
-        if (c->seat != NULL)
-            seat_update(b, c->seat); /* one that ends gets nothing more */
+        reply_refuse(b, c, r, code, BATCH_NONE);
+        if (c->consumer != NULL)
+            consumer_update(b, c->consumer); /* one that ends gets nothing more */
         return;
     }
-    switch (r->parcel.kind) {
-    case PARCEL_PUBLISH:
+    switch (r->rpc.kind) {
+    case RPC_PUBLISH:
         publish_handle(b, c, r);
         return;
-    case PARCEL_SETTLE:
+    case RPC_SETTLE:
         settle_handle(b, c, r);
         return;
-    case PARCEL_CAPACITY:
+    case RPC_CAPACITY:
         if (c->is_link)
             link_credit(b, c, r);
         else
             capacity_handle(b, c, r);
         return;
-    case PARCEL_LOGOUT:
+    case RPC_LOGOUT:
         logout_handle(b, c, r);
         return;
-    case PARCEL_ADMIN:
-        rights_actor(c, &b->actor);
+    case RPC_ADMIN:
+        authz_actor(c, &b->actor);
         admin_handle(b, c, r);
         broker_set_actor(b, NULL);
         return;
-    case PARCEL_LOGIN:
-    case PARCEL_REFUSED:
-    case PARCEL_INQUIRY:
-    case PARCEL_CALL:
-    case PARCEL_CLOSED:
-    case PARCEL_PROGRESS:
-    case PARCEL_DELIVERY:
-    case PARCEL_NOTICE:
-    case PARCEL_PUSH:
-    case PARCEL_DRAINED:
-    case PARCEL_PROBE:
-    case PARCEL_CLOSE:
-    case PARCEL_ATTACH:
+    case RPC_LOGIN:
+    case RPC_REFUSED:
+    case RPC_ADMIN_REQUEST:
+    case RPC_API_REQUEST:
+    case RPC_CLOSED:
+    case RPC_PROGRESS:
+    case RPC_DELIVERY:
+    case RPC_REVOCATION:
+    case RPC_PUSH:
+    case RPC_DRAINED:
+    case RPC_PROBE:
+    case RPC_CLOSE:
+    case RPC_REATTACH:
         assert(false); /* parser_code() let none of these through */
     }
 }
 
 /* The connection of a link that is gone lives on, and counts its answers. */
 static void
-handle_unknown(struct broker *b, struct parcel *parcel)
+handle_unknown(struct broker *b, struct rpc_msg *rpc)
 {
-    if (parcel->kind <= PARCEL_REFUSED && parcel_client(parcel->conn) > 0) {
-        reply_refuse(b, NULL, (struct request *)(void *)parcel, FAILURE_NO_QUEUE,
-                     batch_read_tag(b));
+    if (rpc->kind <= RPC_REFUSED && rpc_client(rpc->conn) > 0) {
+        reply_refuse(b, NULL, (struct request *)(void *)rpc, FAILURE_NO_QUEUE,
+                     batch_required_for_read(b));
         return;
     }
-    parcel_free(parcel);
+    rpc_free(rpc);
 }
 
 static void
-handle(struct broker *b, struct parcel *parcel)
+handle(struct broker *b, struct rpc_msg *rpc)
 {
-    if (parcel->kind == PARCEL_LOGIN) {
-        login_handle(b, (struct request *)(void *)parcel);
+    if (rpc->kind == RPC_LOGIN) {
+        login_handle(b, (struct request *)(void *)rpc);
         return;
     }
-    if (parcel->kind == PARCEL_CALL) {
-        struct call *call = (struct call *)(void *)parcel;
-        broker_set_actor(b, &call->actor);
-        call_handle(b, call);
+    if (rpc->kind == RPC_API_REQUEST) {
+        struct api_request *request = (struct api_request *)(void *)rpc;
+        broker_set_actor(b, &request->actor);
+        api_handle(b, request);
         broker_set_actor(b, NULL);
         return;
     }
-    struct client *c = client_find(b, parcel->origin, parcel->conn);
-    if (parcel->kind == PARCEL_CLOSED) {
-        handle_closed(b, c, (struct signal *)(void *)parcel);
+    struct client *c = client_find(b, rpc->origin, rpc->conn);
+    if (rpc->kind == RPC_CLOSED) {
+        handle_closed(b, c, (struct signal *)(void *)rpc);
     } else if (c == NULL) {
-        handle_unknown(b, parcel);
-    } else if (parcel->kind == PARCEL_PROGRESS) {
-        client_progress(b, c, (struct signal *)(void *)parcel);
-        parcel_free(parcel);
+        handle_unknown(b, rpc);
+    } else if (rpc->kind == RPC_PROGRESS) {
+        client_progress(b, c, (struct signal *)(void *)rpc);
+        rpc_free(rpc);
     } else if (c->phase == CLIENT_OPEN) {
-        handle_request(b, c, (struct request *)(void *)parcel);
+        handle_request(b, c, (struct request *)(void *)rpc);
     } else {
-        parcel_free(parcel); /* before the login's reply, or after the last one */
+        rpc_free(rpc); /* before the login's reply, or after the last one */
     }
 }
 
 /* What is frequent has one record that decides, or records that take no time from the stamp: it
  * leaves open a batch of acks that waits for company. */
 static bool
-needs_now(const struct parcel *parcel)
+needs_now(const struct rpc_msg *rpc)
 {
-    if (parcel->kind != PARCEL_CALL)
-        return parcel->kind != PARCEL_PUBLISH && parcel->kind != PARCEL_SETTLE;
-    enum call_verb verb = CONTAINER_OF(parcel, const struct call, parcel)->verb;
-    return verb != CALL_SEND && verb != CALL_DELETE;
+    if (rpc->kind != RPC_API_REQUEST)
+        return rpc->kind != RPC_PUBLISH && rpc->kind != RPC_SETTLE;
+    enum api_operation verb =
+        CONTAINER_OF(rpc, const struct api_request, rpc)->operation;
+    return verb != API_SEND && verb != API_DELETE;
 }
 
 void
-broker_handle(struct broker *b, struct parcel *parcel)
+broker_handle(struct broker *b, struct rpc_msg *rpc)
 {
-    assert(parcel->kind <= PARCEL_PROGRESS);
+    assert(rpc->kind <= RPC_PROGRESS);
     if (!b->is_leading) {
-        parcel_free(parcel);
+        rpc_free(rpc);
         return;
     }
-    if (call_is_release(parcel)) {
-        call_release(b, CONTAINER_OF(parcel, struct call, parcel));
+    if (api_is_release(rpc)) {
+        request_release(b, CONTAINER_OF(rpc, struct api_request, rpc));
         return;
     }
     b->assigns_left++;
-    if (parcel->origin == 0 || !parcel_is_asked(parcel->kind)) {
-        handle(b, parcel);
+    if (rpc->origin == 0 || !rpc_is_request(rpc->kind)) {
+        handle(b, rpc);
         return;
     }
-    struct deciding outer = receipts_begin(b, parcel, needs_now(parcel));
-    handle(b, parcel);
-    receipts_end(b, outer);
+    struct deciding outer = reply_log_begin(b, rpc, needs_now(rpc));
+    handle(b, rpc);
+    reply_log_end(b, outer);
 }

@@ -10,7 +10,7 @@
  * Every effect (reply, delivery, notice) carries the number of the last batch it rests
  * on and leaves when that batch is committed; on one connection effects leave in the
  * order they were made. An effect that rests on nothing uncommitted, on a connection
- * where nothing waits, leaves at once. While held (broker_hold) nothing leaves at all.
+ * where nothing waits, leaves at once. While held (broker_pause_output) nothing leaves at all.
  *
  *            broker_lead()                      broker_stop_leading()
  *  FOLLOWING ─────────────► LEADING ─────────────────────────────────► FOLLOWING
@@ -54,12 +54,12 @@ bool broker_is_leading(const struct broker *b);
 
 /* A planned hand-over: proposes the messages of durability 0, oldest first, as records
  * that the next leader keeps (queue/state.h). From here until broker_stop_leading() or
- * broker_keep() no event may come in. Gives how many stay behind, because they go
- * beyond LIMIT_PASS_ON_BYTES. */
-uint64_t broker_pass_on(struct broker *b);
+ * broker_abort_transfer() no event may come in. Gives how many stay behind, because they go
+ * beyond LIMIT_TRANSFER_BYTES. */
+uint64_t broker_begin_transfer(struct broker *b);
 /* The hand-over did not happen: the messages are this leader's still, and what is said
  * about them from now on rests on a record that makes the others forget them. */
-void broker_keep(struct broker *b);
+void broker_abort_transfer(struct broker *b);
 
 /* --- Events --- */
 
@@ -71,22 +71,22 @@ void broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms);
  * waits half as long in cluster time, so that it ends before the client's timeout. */
 void broker_set_slowed(struct broker *b, bool is_slowed);
 /* Is there room for what a log grows by? If not, messages of durability 1 and 2 are
- * refused (FAILURE_NO_ROOM), and queues and redrives; what makes room, and durability
+ * refused (FAILURE_NO_DISK_SPACE), and queues and redrives; what makes room, and durability
  * 0, go on. */
-void broker_set_room(struct broker *b, bool has_room);
+void broker_set_disk_space(struct broker *b, bool has_capacity);
 /* Is there memory? If not, all messages are refused (FAILURE_NO_MEMORY), those of copy
  * queues too. The same happens to those that would be kept beyond messages_bytes. */
-void broker_set_memory(struct broker *b, bool has_room);
+void broker_set_memory(struct broker *b, bool has_capacity);
 /* While it is quiet, runs and subscriptions that catch up make no step: several of them
  * would never leave the moment without an entry in flight that an image needs. */
 void broker_set_quiet(struct broker *b, bool is_quiet);
 /* Monotonic ms of the next thing to do; UINT64_MAX when there is none. */
 uint64_t broker_deadline(const struct broker *b);
-/* A request or signal from a network thread; takes it. The PARCEL_CLOSED of a gateway comes
+/* A request or signal from a network thread; takes it. The RPC_CLOSED of a gateway comes
  * back, after all else for that client. */
-void broker_handle(struct broker *b, struct parcel *parcel);
+void broker_handle(struct broker *b, struct rpc_msg *rpc);
 /* The answer to broker_take_verify(). */
-void broker_verified(struct broker *b, uint64_t conn, bool is_good);
+void broker_verified(struct broker *b, uint64_t conn, bool is_valid);
 /* The other answer: too many wait for one. The client may come again (FAILURE_LOGINS).
  */
 void broker_not_verified(struct broker *b, uint64_t conn);
@@ -151,7 +151,7 @@ struct batch {
     struct blob *entry; /* the encoded entry; the caller owns the reference */
     bool is_sync;
     struct slice
-        loans; /* each a struct loan (broker/gateways.h); until it is submitted */
+        body_refs; /* each a struct body_ref (broker/gateways.h); until it is submitted */
 };
 
 /* Closes the open batch and gives it, oldest first: false when there is none. A turn
@@ -179,9 +179,9 @@ size_t broker_open_bytes(const struct broker *b);
 /* --- Effects --- */
 
 /* Nothing leaves while held; broker_committed goes on counting. */
-void broker_hold(struct broker *b, bool is_held);
+void broker_pause_output(struct broker *b, bool is_in_flight);
 /* All parcels that may leave now, in order; the caller owns them. */
-void broker_take_parcels(struct broker *b, struct mail_chain *out);
+void broker_take_rpcs(struct broker *b, struct mail_list *out);
 
 /* A password to verify: scrypt is the caller's work, on another thread. The pointers
  * are valid until broker_verified() or the next broker_handle() of that connection's
@@ -191,8 +191,9 @@ struct verify {
     uint32_t queue;
     enum login_role role;
     const struct login_secret *secret; /* of the queue's role, always there */
-    const struct login_secret *kept; /* the one before, if it is good still, or NULL */
-    const uint8_t *source;           /* LOGIN_SOURCE_BYTES */
+    const struct login_secret
+        *previous;         /* the one before, if it is good still, or NULL */
+    const uint8_t *source; /* LOGIN_SOURCE_BYTES */
     struct slice username;
     struct slice password;
 };
@@ -207,9 +208,9 @@ struct queue_live {
     uint64_t columns[STATS_COLUMNS]; /* as getlivestats */
     uint64_t copy_publishers;
     uint64_t copy_subscribers;
-    uint64_t tasks;     /* connections that max-tasks counts */
-    uint64_t polls;     /* calls that wait for a message */
-    uint64_t with_room; /* sessions that would take one */
+    uint64_t tasks;           /* connections that max-tasks counts */
+    uint64_t polls;           /* calls that wait for a message */
+    uint64_t ready_consumers; /* sessions that would take one */
 };
 void broker_queue_live(const struct broker *b,
                        const struct queue *q,
@@ -219,7 +220,7 @@ uint64_t broker_cluster_time_ms(const struct broker *b);
  * made. */
 uint64_t broker_refusals(const struct broker *b, unsigned code);
 /* Moves when queues, logins or settings have changed for good, before the replies that
- * tell so are given by broker_take_parcels(), and when a term begins or ends: the
+ * tell so are given by broker_take_rpcs(), and when a term begins or ends: the
  * caller compares, and gives the network threads the new limits first. */
 uint64_t broker_config_version(const struct broker *b);
 

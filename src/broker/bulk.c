@@ -26,8 +26,8 @@
 
 /* What was found, for the record. */
 struct found {
-    struct record_sweep fields; /* count is of the durable ones */
-    const struct slice *text;   /* of struct bulk */
+    struct record_bulk fields; /* count is of the durable ones */
+    const struct slice *text;  /* of struct bulk */
     bool is_sync;
 };
 
@@ -54,16 +54,16 @@ look(const struct queue *q,
      struct found *found,
      struct bulk_result *result)
 {
-    const struct tree *ids = bulk->places == SWEEP_DEAD ? &q->dead : &q->messages;
+    const struct tree *ids = bulk->states == BULK_STATE_DEAD ? &q->dead : &q->messages;
     struct tree_node *node =
         bulk->has_after ? message_ids_lower(ids, &bulk->after, true) : tree_first(ids);
-    uint32_t most = bulk->most == 0 ? UINT32_MAX : bulk->most;
+    uint32_t max = bulk->max == 0 ? UINT32_MAX : bulk->max;
     uint32_t seen = 0;
-    found->fields = (struct record_sweep){.places = bulk->places,
-                                          .reasons = bulk->reasons,
-                                          .is_redrive = bulk->is_redrive,
-                                          .before_ms = bulk->before_ms,
-                                          .key = bulk->key};
+    found->fields = (struct record_bulk){.states = bulk->states,
+                                         .reasons = bulk->reasons,
+                                         .is_redrive = bulk->is_redrive,
+                                         .before_ms = bulk->before_ms,
+                                         .key = bulk->key};
     if (bulk->has_last)
         result->last = bulk->last;
     else if (ids->count > 0)
@@ -72,59 +72,60 @@ look(const struct queue *q,
         const struct message *m = message_of(node);
         if (uuid_compare(&m->id, &result->last) > 0)
             return;
-        if (seen++ == LIMIT_SWEEP_MESSAGES || result->count == most) {
+        if (seen++ == LIMIT_BULK_MESSAGES || result->count == max) {
             result->has_more = true;
             return;
         }
         result->seen = m->id;
-        if (sweep_fits(&found->fields, m) && trail_has_text(m, bulk->text))
+        if (bulk_matches(&found->fields, m) && msg_history_has_text(m, bulk->text))
             note_found(m, found, result);
     }
 }
 
 /* Held ones too: who was handed it is told. */
 static void
-purge_one(struct broker *b, struct part *part, struct message *m)
+purge_one(struct broker *b, struct leader_queue *lq, struct message *m)
 {
-    struct seat *seat = m->place == PLACE_HELD ? seat_of(m->holder) : NULL;
+    struct consumer *consumer =
+        m->state == MESSAGE_UNACKED ? consumer_of(m->consumer) : NULL;
     bool is_durable = m->fields.durability > 0;
-    struct client *c = admin_who_knows(m);
+    struct client *c = admin_find_receiver(m);
     struct uuid id = m->id;
-    delay_message_leaves(part, m);
-    if (seat != NULL)
-        seat_message_leaves(seat, m);
+    delay_message_leaves(lq, m);
+    if (consumer != NULL)
+        consumer_message_leaves(consumer, m);
     message_remove(b->state, m);
     if (c != NULL)
-        admin_notify(b, c, &id, false, is_durable ? batch_open_number(b) : TAG_NONE);
+        admin_notify(b, c, &id, false, is_durable ? batch_open_number(b) : BATCH_NONE);
 }
 
 static void
-update_seats(struct broker *b, struct part *part)
+update_consumers(struct broker *b, struct leader_queue *lq)
 {
-    struct tree_node *next = tree_first(&part->queue->line);
+    struct tree_node *next = tree_first(&lq->queue->session_order);
     while (next != NULL) { /* bound: the queue's sessions */
-        struct session *x = CONTAINER_OF(next, struct session, in_line);
+        struct session *x = CONTAINER_OF(next, struct session, in_session_order);
         next = tree_next(next);
-        seat_update(b, seat_of(x));
+        consumer_update(b, consumer_of(x));
     }
 }
 
 static void
 move_all(struct broker *b,
-         struct part *part,
-         const struct record_sweep *fields,
-         uint64_t stamp_ms)
+         struct leader_queue *lq,
+         const struct record_bulk *fields,
+         uint64_t timestamp_ms)
 {
-    struct sweep sweep;
+    struct bulk_iterator bulk;
     struct message *m;
     uint64_t order = fields->order;
-    sweep_begin(&sweep, part->queue, fields);
-    while ((m = sweep_next(&sweep)) != NULL) { /* bound: LIMIT_SWEEP_MESSAGES */
+    bulk_begin(&bulk, lq->queue, fields);
+    while ((m = bulk_next(&bulk)) != NULL) { /* bound: LIMIT_BULK_MESSAGES */
         if (fields->is_redrive) {
-            message_release(b->state, m, order++, stamp_ms);
-            delay_message_waits(b, part, m);
+            message_release(b->state, m, order++, timestamp_ms);
+            delay_message_waits(b, lq, m);
         } else {
-            purge_one(b, part, m);
+            purge_one(b, lq, m);
         }
     }
     assert(!fields->is_redrive || order - fields->order == fields->count);
@@ -132,19 +133,19 @@ move_all(struct broker *b,
 
 static void
 init_bulk_record(const struct queue *q,
-                 const struct record_sweep *fields,
+                 const struct record_bulk *fields,
                  struct record *record)
 {
     record->type = fields->is_redrive ? RECORD_REDRIVE_SOME : RECORD_PURGE;
     record->queue = q->number;
-    record->sweep = *fields;
+    record->bulk = *fields;
     if (fields->is_redrive)
-        record->sweep.order = q->next_order;
+        record->bulk.order = q->next_order;
 }
 
 /* Returns false if the operation needs a record and that record would not decode. */
 static bool
-bulk_decodes(const struct queue *q, const struct record_sweep *fields)
+bulk_decodes(const struct queue *q, const struct record_bulk *fields)
 {
     struct record record;
     init_bulk_record(q, fields, &record);
@@ -152,96 +153,100 @@ bulk_decodes(const struct queue *q, const struct record_sweep *fields)
 }
 
 static void
-decide_sweep(struct broker *b,
-             struct part *part,
-             const struct record_sweep *fields,
-             uint64_t stamp_ms)
+decide_bulk(struct broker *b,
+            struct leader_queue *lq,
+            const struct record_bulk *fields,
+            uint64_t timestamp_ms)
 {
     struct record record;
-    init_bulk_record(part->queue, fields, &record);
-    move_all(b, part, &record.sweep, stamp_ms);
+    init_bulk_record(lq->queue, fields, &record);
+    move_all(b, lq, &record.bulk, timestamp_ms);
     if (fields->count > 0)
-        batch_add(b, part, &record);
+        batch_add(b, lq, &record);
 }
 
 /* At most every second message starts a new record. */
-BATCH_ASSERT_BOUNDED(LIMIT_SWEEP_MESSAGES / 2, LIMIT_KEY_BYTES);
+BATCH_ASSERT_BOUNDED(LIMIT_BULK_MESSAGES / 2, LIMIT_KEY_BYTES);
 
 static void
 decide_stretches(struct broker *b,
-                 struct part *part,
+                 struct leader_queue *lq,
                  const struct found *found,
-                 uint64_t stamp_ms)
+                 uint64_t timestamp_ms)
 {
-    struct sweep sweep;
-    sweep_begin(&sweep, part->queue, &found->fields);
-    const struct message *m = sweep_next(&sweep);
-    while (m != NULL) { /* bound: LIMIT_SWEEP_MESSAGES */
-        struct record_sweep stretch = found->fields;
+    struct bulk_iterator bulk;
+    bulk_begin(&bulk, lq->queue, &found->fields);
+    const struct message *m = bulk_next(&bulk);
+    while (m != NULL) { /* bound: LIMIT_BULK_MESSAGES */
+        struct record_bulk stretch = found->fields;
         stretch.first = m->id;
         stretch.count = 0;
-        for (; m != NULL && trail_has_text(m, found->text); m = sweep_next(&sweep)) {
+        for (; m != NULL && msg_history_has_text(m, found->text);
+             m = bulk_next(&bulk)) {
             stretch.last = m->id;
             stretch.count += m->fields.durability > 0;
         }
-        decide_sweep(b, part, &stretch, stamp_ms);
-        while (m != NULL && !trail_has_text(m, found->text))
-            m = sweep_next(&sweep);
+        decide_bulk(b, lq, &stretch, timestamp_ms);
+        while (m != NULL && !msg_history_has_text(m, found->text))
+            m = bulk_next(&bulk);
     }
 }
 
 static void
-decide(struct broker *b, struct part *part, const struct found *found, bool is_audited)
+decide(struct broker *b,
+       struct leader_queue *lq,
+       const struct found *found,
+       bool is_audited)
 {
-    uint64_t stamp_ms = b->clock.time_ms;
+    uint64_t timestamp_ms = b->clock.time_ms;
     if (found->fields.count > 0 || is_audited)
-        stamp_ms = batch_begin_now(b, found->is_sync || is_audited);
+        timestamp_ms = batch_begin_now(b, found->is_sync || is_audited);
     if (found->text == NULL)
-        decide_sweep(b, part, &found->fields, stamp_ms);
+        decide_bulk(b, lq, &found->fields, timestamp_ms);
     else
-        decide_stretches(b, part, found, stamp_ms);
+        decide_stretches(b, lq, found, timestamp_ms);
 }
 
 enum status
-bulk_run(struct broker *b,
-         struct part *part,
-         const struct bulk *bulk,
-         bool is_dry,
-         struct bulk_result *ret_result)
+bulk_execute(struct broker *b,
+             struct leader_queue *lq,
+             const struct bulk *bulk,
+             bool is_dry,
+             struct bulk_result *ret_result)
 {
     struct found found = {.text = bulk->text};
     struct bulk_result result = {.count = 0};
-    assert(!bulk->is_redrive || bulk->places == SWEEP_DEAD);
+    assert(!bulk->is_redrive || bulk->states == BULK_STATE_DEAD);
     if (bulk->is_redrive && b->is_full && !is_dry)
         return ST_FULL;
     /* Not for expiry: NAME.dlq has a retention of its own. */
-    const struct queue *dlq = dead_letters_queue(b->state, part->queue);
+    const struct queue *dlq = dead_letters_queue(b->state, lq->queue);
     struct bulk there = *bulk;
-    if (dlq != NULL && bulk->places == SWEEP_DEAD && !bulk->is_expiry &&
+    if (dlq != NULL && bulk->states == BULK_STATE_DEAD && !bulk->is_expiry &&
         (is_dry || !bulk->is_redrive)) {
-        there.places = bulk->is_redrive ? SWEEP_WAITING : SWEEP_WAITING | SWEEP_HELD;
+        there.states = bulk->is_redrive ? BULK_STATE_WAITING
+                                        : BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT;
         bulk = &there;
-        part = part_of(dlq);
+        lq = leader_queue_of(dlq);
     }
-    struct queue_totals *totals = &part->queue->totals;
-    look(part->queue, bulk, &found, &result);
-    if (!is_dry && !bulk_decodes(part->queue, &found.fields))
+    struct queue_totals *totals = &lq->queue->totals;
+    look(lq->queue, bulk, &found, &result);
+    if (!is_dry && !bulk_decodes(lq->queue, &found.fields))
         return ST_CORRUPT;
     if (!is_dry && result.count > 0) {
         bool is_audited = !bulk->is_expiry;
-        decide(b, part, &found, is_audited);
+        decide(b, lq, &found, is_audited);
         if (is_audited)
-            audit_sweep(b, part->queue, &found.fields, found.text != NULL,
-                        result.count);
+            audit_bulk(b, lq->queue, &found.fields, found.text != NULL, result.count);
         if (bulk->is_redrive)
             totals->redriven += result.count;
         else
             totals->deleted += result.count;
-        if ((bulk->places & SWEEP_HELD) != 0)
-            update_seats(b, part);
+        if ((bulk->states & BULK_STATE_IN_FLIGHT) != 0)
+            update_consumers(b, lq);
     }
     result.batch = batch_barrier(b);
-    dispatch(b, part);
+    dispatch(b, lq);
     *ret_result = result;
     return ST_OK;
 }
@@ -254,6 +259,7 @@ broker_bulk(struct broker *b,
             struct bulk_result *ret_result)
 {
     struct queue *q = NULL;
-    enum status st = part_led_queue(b, name, &q);
-    return st == ST_OK ? bulk_run(b, part_of(q), bulk, is_dry, ret_result) : st;
+    enum status st = leader_queue_find(b, name, &q);
+    return st == ST_OK ? bulk_execute(b, leader_queue_of(q), bulk, is_dry, ret_result)
+                       : st;
 }

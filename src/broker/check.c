@@ -12,81 +12,81 @@
 #include <string.h>
 
 static const char *
-check_delayed(const struct broker *b, const struct part *part)
+check_delayed(const struct broker *b, const struct leader_queue *lq)
 {
     uint64_t marked = 0;
-    const struct message *m = waiting_first(part->queue);
+    const struct message *m = waiting_first(lq->queue);
     for (; m != NULL; m = waiting_next(m)) {
-        bool is_marked = m->sent_mark == MARK_DELAYED;
-        if (!is_marked && m->sent_mark != 0)
+        bool is_marked = m->sent_seq == MARK_DELAYED;
+        if (!is_marked && m->sent_seq != 0)
             return "a waiting message has a delivery's mark";
         if (m->ready_ms > b->clock.time_ms && !is_marked)
             return "a delayed message has no mark";
-        if (m->ready_ms <= b->clock.time_ms && is_marked && !part->is_ripening)
+        if (m->ready_ms <= b->clock.time_ms && is_marked && !lq->is_scanning_due)
             return "a message whose delay ended is marked";
         marked += is_marked;
     }
-    if (marked != part->delayed)
+    if (marked != lq->delayed)
         return "the count of delayed messages is wrong";
-    if (marked > 0 && !heap_is_linked(&part->timers[TIMER_DELAY].node))
+    if (marked > 0 && !heap_is_linked(&lq->timers[TIMER_DELAY].node))
         return "messages are delayed and no timer runs";
     return NULL;
 }
 
 /* B3: after next_emit nothing was handed over. */
 static const char *
-check_emission(const struct seat *seat)
+check_emission(const struct consumer *consumer)
 {
     bool is_behind = false;
     uint64_t last_mark = 0;
-    LIST_FOREACH (node, &seat->session->held) {
-        const struct message *m = CONTAINER_OF(node, struct message, in_held);
-        is_behind = is_behind || m == seat->next_emit;
-        if (is_behind && m->sent_mark != 0)
+    LIST_FOREACH (node, &consumer->session->unacked) {
+        const struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        is_behind = is_behind || m == consumer->next_emit;
+        if (is_behind && m->sent_seq != 0)
             return "a message was handed over out of its turn";
-        if (!is_behind && m->sent_mark == 0 && !m->was_sent && seat->client != NULL)
+        if (!is_behind && m->sent_seq == 0 && !m->was_sent && consumer->client != NULL)
             return "a message was passed over";
-        if (m->sent_mark != 0 && m->sent_mark <= last_mark)
+        if (m->sent_seq != 0 && m->sent_seq <= last_mark)
             return "delivery numbers do not grow";
-        if (m->sent_mark != 0)
-            last_mark = m->sent_mark;
+        if (m->sent_seq != 0)
+            last_mark = m->sent_seq;
     }
-    if (seat->client != NULL && last_mark > seat->client->delivered)
+    if (consumer->client != NULL && last_mark > consumer->client->delivered)
         return "a delivery number was not given out";
-    return is_behind || seat->next_emit == NULL ? NULL : "next_emit is not held";
+    return is_behind || consumer->next_emit == NULL ? NULL : "next_emit is not held";
 }
 
 static const char *
-check_seat(const struct part *part, const struct session *x)
+check_consumer(const struct leader_queue *lq, const struct session *x)
 {
-    const struct seat *seat = seat_of(x);
-    if (seat == NULL || seat->session != x || seat->part != part)
+    const struct consumer *consumer = consumer_of(x);
+    if (consumer == NULL || consumer->session != x || consumer->lq != lq)
         return "a session has no seat of its own";
-    if ((seat->client == NULL) != x->is_saved)
+    if ((consumer->client == NULL) != x->is_saved)
         return "a saved session has a connection, or the other way round";
-    if (seat->client != NULL && seat->client->seat != seat)
+    if (consumer->client != NULL && consumer->client->consumer != consumer)
         return "a seat's connection sits elsewhere";
-    if (tree_is_linked(&seat->in_room) != seat_has_room(seat))
+    if (tree_is_linked(&consumer->in_ready) != consumer_is_ready(consumer))
         return "the line of seats with room is wrong";
-    if (tree_is_linked(&seat->in_saved) != (x->is_saved && !seat->is_awaited))
+    if (tree_is_linked(&consumer->in_saved) != (x->is_saved && !consumer->is_awaited))
         return "the order of saved sessions is wrong";
-    return check_emission(seat);
+    return check_emission(consumer);
 }
 
 static const char *
-check_clients(const struct part *part)
+check_clients(const struct leader_queue *lq)
 {
     uint64_t logged_in[QUEUE_TYPE_COUNT][ROLE_COUNT] = {{0}};
     uint64_t tasks = 0;
     uint64_t copies = 0;
-    LIST_FOREACH (node, &part->clients) {
-        const struct client *c = CONTAINER_OF(node, struct client, in_part);
+    LIST_FOREACH (node, &lq->clients) {
+        const struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
         bool is_subscriber = c->role == ROLE_SUBSCRIBER && c->phase != CLIENT_VERIFYING;
-        if (c->part != part)
+        if (c->lq != lq)
             return "a connection is in another queue's list";
         if ((c->phase == CLIENT_VERIFYING) != (c->login != NULL))
             return "a login's request is kept too long or not long enough";
-        if ((c->seat != NULL) != (is_subscriber && c->type == QUEUE_DISTRIBUTE))
+        if ((c->consumer != NULL) != (is_subscriber && c->type == QUEUE_DISTRIBUTE))
             return "a connection has a seat, or has none, against its role";
         if (list_is_linked(&c->in_copy) != (is_subscriber && c->type == QUEUE_COPY))
             return "the list of copy subscribers is wrong";
@@ -98,21 +98,20 @@ check_clients(const struct part *part)
         logged_in[c->type][c->role]++;
         tasks++;
     }
-    LIST_FOREACH (node, &part->copy_subscribers)
+    LIST_FOREACH (node, &lq->copy_subscribers)
         copies--;
     if (copies != 0)
         return "the list of copy subscribers has strangers";
-    if (tasks != part->tasks ||
-        memcmp(logged_in, part->logged_in, sizeof logged_in) != 0)
+    if (tasks != lq->tasks || memcmp(logged_in, lq->logged_in, sizeof logged_in) != 0)
         return "the counts of connections are wrong";
     return NULL;
 }
 
 static const char *
-check_leases(const struct broker *b, const struct part *part)
+check_leases(const struct broker *b, const struct leader_queue *lq)
 {
-    const struct heap_node *node = &part->timers[TIMER_LEASES].node;
-    const struct message *first = leased_first(part->queue);
+    const struct heap_node *node = &lq->timers[TIMER_LEASES].node;
+    const struct message *first = leased_first(lq->queue);
     if (first == NULL)
         return NULL;
     /* One that is over already is the next turn's. */
@@ -124,37 +123,37 @@ check_leases(const struct broker *b, const struct part *part)
 
 /* Nobody waits for what is there. */
 static const char *
-check_idle(const struct broker *b, const struct part *part)
+check_idle(const struct broker *b, const struct leader_queue *lq)
 {
-    if ((part->room.count == 0 && list_is_empty(&part->polls)) ||
-        list_is_linked(&part->in_dirty) || expiry_is_due(b, part) ||
-        waiting_ready(part->queue, b->clock.time_ms) == NULL)
+    if ((lq->ready_consumers.count == 0 && list_is_empty(&lq->polls)) ||
+        list_is_linked(&lq->in_dirty) || expiry_is_due(b, lq) ||
+        waiting_ready(lq->queue, b->clock.time_ms) == NULL)
         return NULL;
     return "a message waits although somebody wants it";
 }
 
 static const char *
-check_part(const struct broker *b, const struct part *part)
+check_leader_queue(const struct broker *b, const struct leader_queue *lq)
 {
-    const char *fault = check_delayed(b, part);
+    const char *fault = check_delayed(b, lq);
     uint64_t saved = 0;
-    struct tree_node *n = tree_first(&part->queue->line);
+    struct tree_node *n = tree_first(&lq->queue->session_order);
     for (; n != NULL && fault == NULL; n = tree_next(n)) {
-        const struct session *x = CONTAINER_OF(n, struct session, in_line);
-        saved += x->is_saved && seat_of(x) != NULL && !seat_of(x)->is_awaited;
-        fault = check_seat(part, x);
+        const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
+        saved += x->is_saved && consumer_of(x) != NULL && !consumer_of(x)->is_awaited;
+        fault = check_consumer(lq, x);
     }
-    if (fault == NULL && (!tree_check(&part->room) || !tree_check(&part->saved)))
+    if (fault == NULL && (!tree_check(&lq->ready_consumers) || !tree_check(&lq->saved)))
         fault = "a tree of seats is damaged";
-    if (fault == NULL && saved != part->saved.count)
+    if (fault == NULL && saved != lq->saved.count)
         fault = "the order of saved sessions has strangers";
-    if (fault == NULL && saved > 0 && !heap_is_linked(&part->timers[TIMER_SAVED].node))
+    if (fault == NULL && saved > 0 && !heap_is_linked(&lq->timers[TIMER_SAVED].node))
         fault = "sessions are saved and no timer runs";
     if (fault == NULL)
-        fault = check_leases(b, part);
+        fault = check_leases(b, lq);
     if (fault == NULL)
-        fault = check_clients(part);
-    return fault != NULL ? fault : check_idle(b, part);
+        fault = check_clients(lq);
+    return fault != NULL ? fault : check_idle(b, lq);
 }
 
 const char *
@@ -166,18 +165,18 @@ broker_check(const struct broker *b)
     if (!(s->first <= s->to_submit && s->to_submit <= s->to_take &&
           s->to_take <= s->open))
         return "the batches are out of order";
-    if (b->is_leading != (b->state->journal != NULL))
+    if (b->is_leading != (b->state->undo_log != NULL))
         return "a journal without a leader, or a leader without";
     LIST_FOREACH (node, &b->state->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if ((part_of(q) != NULL) != b->is_leading)
+        if ((leader_queue_of(q) != NULL) != b->is_leading)
             return "a queue has a leader's part, or has none, against the role";
         if (!b->is_leading)
             continue;
-        fault = check_part(b, part_of(q));
+        fault = check_leader_queue(b, leader_queue_of(q));
         if (fault != NULL)
             return fault;
-        LIST_FOREACH (of_part, &part_of(q)->clients)
+        LIST_FOREACH (of_lq, &leader_queue_of(q)->clients)
             conns++;
     }
     return conns == b->clients.count ? NULL : "a connection is in no queue";

@@ -47,56 +47,57 @@ client_find(struct broker *b, uint16_t origin, uint64_t id)
 uint64_t
 client_verify_number(const struct client *c)
 {
-    return parcel_number(c->id, c->origin);
+    return rpc_client_id(c->id, c->origin);
 }
 
 struct client *
 client_find_verifying(struct broker *b, uint64_t number)
 {
-    struct client *c = b->is_leading ? client_find(b, (uint16_t)parcel_client(number),
-                                                   parcel_connection(number))
+    struct client *c = b->is_leading ? client_find(b, (uint16_t)rpc_client(number),
+                                                   rpc_connection(number))
                                      : NULL;
     return c != NULL && c->phase == CLIENT_VERIFYING ? c : NULL;
 }
 
 struct client *
 client_new(struct broker *b,
-           struct part *part,
-           const struct parcel *from,
-           const struct standing *standing)
+           struct leader_queue *lq,
+           const struct rpc_msg *from,
+           const struct reattach_state *reattach_state)
 {
     struct client *c = mem_alloc(sizeof *c);
     *c = (struct client){
         .id = from->conn,
         .origin = from->origin,
-        .part = part,
+        .lq = lq,
         .phase = CLIENT_VERIFYING,
-        .is_link = standing->is_link,
+        .is_link = reattach_state->is_link,
         .is_paused = origin_is_paused(b, from->origin),
-        .role = standing->role,
-        .type = standing->type,
-        .delivered = standing->delivered,
-        .charged = standing->charged_bytes,
-        .frames_sent = standing->frames_sent,
-        .sent = standing->bytes_sent,
+        .role = reattach_state->role,
+        .type = reattach_state->type,
+        .delivered = reattach_state->delivered,
+        .charged = reattach_state->charged_bytes,
+        .frames_sent = reattach_state->frames_sent,
+        .sent = reattach_state->bytes_sent,
         .push = {.kind = TIMER_PUSH, .owner = c},
     };
     assert((unsigned)c->role < ROLE_COUNT && (unsigned)c->type < QUEUE_TYPE_COUNT);
     map_insert(&b->clients, &c->in_clients,
                hash_name((struct client_name){c->origin, c->id}));
-    list_push_back(&part->clients, &c->in_part);
+    list_push_back(&lq->clients, &c->in_leader_queue);
     b->links += c->is_link;
     return c;
 }
 
 struct client *
-client_log_in(struct broker *b, struct part *part, struct request *login)
+client_log_in(struct broker *b, struct leader_queue *lq, struct request *login)
 {
-    const struct standing standing = {.role = login->login->role,
-                                      .type = login->login->type,
-                                      .is_link = login->login->link.name_size > 0};
-    struct client *c = client_new(b, part, &login->parcel, &standing);
-    login->login->ticket.queue = part->queue->number;
+    const struct reattach_state reattach_state = {.role = login->login->role,
+                                                  .type = login->login->type,
+                                                  .is_link =
+                                                      login->login->link.name_size > 0};
+    struct client *c = client_new(b, lq, &login->rpc, &reattach_state);
+    login->login->login_token.queue = lq->queue->number;
     if (c->is_link) {
         client_open(c);
     } else {
@@ -111,18 +112,18 @@ client_open(struct client *c)
 {
     assert(c->phase == CLIENT_VERIFYING);
     c->phase = CLIENT_OPEN;
-    c->part->logged_in[c->type][c->role]++;
-    c->part->tasks++;
+    c->lq->logged_in[c->type][c->role]++;
+    c->lq->tasks++;
     if (c->type == QUEUE_COPY && c->role == ROLE_SUBSCRIBER)
-        list_push_back(&c->part->copy_subscribers, &c->in_copy);
+        list_push_back(&c->lq->copy_subscribers, &c->in_copy);
 }
 
 void
-client_set_taken(struct broker *b, struct client *c, uint64_t bytes)
+client_set_presettled_bytes(struct broker *b, struct client *c, uint64_t bytes)
 {
-    b->taken_bytes += bytes - c->taken_bytes;
-    c->part->taken_bytes += bytes - c->taken_bytes;
-    c->taken_bytes = bytes;
+    b->presettled_bytes += bytes - c->presettled_bytes;
+    c->lq->presettled_bytes += bytes - c->presettled_bytes;
+    c->presettled_bytes = bytes;
 }
 
 void
@@ -130,9 +131,9 @@ client_gone(struct broker *b, struct client *c, uint64_t frames_sent)
 {
     if (frames_sent > c->frames_sent)
         c->frames_sent = frames_sent;
-    if (c->seat != NULL && c->is_link)
+    if (c->consumer != NULL && c->is_link)
         link_detach(b, c);
-    else if (c->seat != NULL)
+    else if (c->consumer != NULL)
         session_drop(b, c);
     client_free(b, c);
 }
@@ -140,14 +141,14 @@ client_gone(struct broker *b, struct client *c, uint64_t frames_sent)
 void
 client_free(struct broker *b, struct client *c)
 {
-    assert(c->seat == NULL);
+    assert(c->consumer == NULL);
     if (c->phase != CLIENT_VERIFYING) {
-        c->part->logged_in[c->type][c->role]--;
-        c->part->tasks--;
+        c->lq->logged_in[c->type][c->role]--;
+        c->lq->tasks--;
     }
     b->links -= c->is_link;
-    client_set_taken(b, c, 0);
-    c->part->used_ms = b->clock.time_ms;
+    client_set_presettled_bytes(b, c, 0);
+    c->lq->used_ms = b->clock.time_ms;
     timer_cancel(b, &c->push);
     if (list_is_linked(&c->in_copy))
         list_remove(&c->in_copy);
@@ -155,14 +156,14 @@ client_free(struct broker *b, struct client *c)
         list_remove(&c->in_verify);
     if (list_is_linked(&c->in_listeners))
         list_remove(&c->in_listeners);
-    list_remove(&c->in_part);
+    list_remove(&c->in_leader_queue);
     map_remove(&b->clients, &c->in_clients);
     if (b->last_client == c)
         b->last_client = NULL;
     if (c->login != NULL)
-        parcel_free(&c->login->parcel);
+        rpc_free(&c->login->rpc);
     mem_free_secret(c->key_login);
-    bytes_fini(&c->kept);
+    bytes_fini(&c->buffered_replies);
     mem_free(c);
 }
 
@@ -174,13 +175,13 @@ broker_take_verify(struct broker *b, struct verify *ret_verify)
         return false;
     const struct client *c = CONTAINER_OF(node, struct client, in_verify);
     const struct login_fields *login = c->login->login;
-    const struct kept_login *kept = &c->part->queue->kept_logins[c->role];
+    const struct previous_login *kept = &c->lq->queue->previous_logins[c->role];
     *ret_verify = (struct verify){
         .conn = client_verify_number(c),
-        .queue = c->part->queue->number,
+        .queue = c->lq->queue->number,
         .role = c->role,
-        .secret = &c->part->queue->logins[c->role],
-        .kept = kept->until_ms > broker_cluster_time_ms(b) ? &kept->login : NULL,
+        .secret = &c->lq->queue->logins[c->role],
+        .previous = kept->until_ms > broker_cluster_time_ms(b) ? &kept->login : NULL,
         .source = login->source,
         .username = slice_of(login->username, login->username_size),
         .password = slice_of(login->password, login->password_size),

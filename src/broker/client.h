@@ -6,7 +6,7 @@
 
 struct broker;
 struct client;
-struct part;
+struct leader_queue;
 
 /* NULL when it is not known (or no longer). */
 struct client *client_find(struct broker *b, uint16_t origin, uint64_t id);
@@ -16,17 +16,17 @@ uint64_t client_verify_number(const struct client *c);
 struct client *client_find_verifying(struct broker *b, uint64_t number);
 /* A new one that is not open yet: the sender of that parcel, where it stands. */
 struct client *client_new(struct broker *b,
-                          struct part *part,
-                          const struct parcel *from,
-                          const struct standing *standing);
+                          struct leader_queue *lq,
+                          const struct rpc_msg *from,
+                          const struct reattach_state *reattach_state);
 /* The same for a login, which it verifies; takes the request. A link is open at once, and
  * the request stays the caller's. */
 struct client *
-client_log_in(struct broker *b, struct part *part, struct request *login);
+client_log_in(struct broker *b, struct leader_queue *lq, struct request *login);
 /* Logged in: counts. */
 void client_open(struct client *c);
-/* Sets its taken_bytes, and the sums of them. */
-void client_set_taken(struct broker *b, struct client *c, uint64_t bytes);
+/* Sets its presettled_bytes, and the sums of them. */
+void client_set_presettled_bytes(struct broker *b, struct client *c, uint64_t bytes);
 /* Its connection has ended, with so many deliveries sent: its session is saved or ends, and it
  * is forgotten. The caller dispatches. */
 void client_gone(struct broker *b, struct client *c, uint64_t frames_sent);

@@ -1,7 +1,7 @@
 /* The broker's view of cluster time, and the ids that are made from it. */
 #include "broker/clock.h"
 
-#define COUNT_MOST 0xfffu /* rand_a has 12 bits */
+#define COUNT_MAX 0xfffu /* rand_a has 12 bits */
 
 void
 clock_init(struct clock *c,
@@ -80,7 +80,7 @@ clock_message_id(struct clock *c)
     if (ms > c->last_ms) {
         c->last_ms = ms;
         c->last_count = 0;
-    } else if (c->last_count < COUNT_MOST) {
+    } else if (c->last_count < COUNT_MAX) {
         c->last_count++;
     } else {
         c->last_ms++;
@@ -92,6 +92,6 @@ clock_message_id(struct clock *c)
 struct uuid
 clock_session_id(struct clock *c)
 {
-    uint16_t high = (uint16_t)(random_word(c) & COUNT_MOST);
+    uint16_t high = (uint16_t)(random_word(c) & COUNT_MAX);
     return uuid7_make(c->time_ms, high, random_word(c));
 }

@@ -10,37 +10,37 @@
 
 #include <assert.h>
 
-#define BEHIND_MOST 16 /* times max-write-queue-bytes */
+#define BEHIND_MAX 16 /* times max-write-queue-bytes */
 
 static bool
 is_far_behind(const struct client *c)
 {
-    uint64_t most = c->part->queue->settings[SETTING_MAX_WRITE_QUEUE_BYTES];
-    return c->charged > c->sent && c->charged - c->sent > BEHIND_MOST * most;
+    uint64_t max = c->lq->queue->settings[SETTING_MAX_WRITE_QUEUE_BYTES];
+    return c->charged > c->sent && c->charged - c->sent > BEHIND_MAX * max;
 }
 
 uint64_t
-copy_publish(struct broker *b, struct part *part, struct publish_fields *publish)
+copy_publish(struct broker *b, struct leader_queue *lq, struct publish_fields *publish)
 {
     assert(publish->body != NULL && publish->fields.key_size == 0);
     uint64_t count = 0;
     struct message_fields *f = &publish->fields;
     f->body_size = publish->body->size - f->attributes_size;
     f->received_ms = b->clock.time_ms;
-    LIST_FOREACH (node, &part->copy_subscribers) {
+    LIST_FOREACH (node, &lq->copy_subscribers) {
         struct client *c = CONTAINER_OF(node, struct client, in_copy);
         if (c->phase != CLIENT_OPEN)
             continue;
         if (is_far_behind(c)) {
-            effect_close(b, c, TAG_NONE);
+            outbox_close(b, c, BATCH_NONE);
             c->phase = CLIENT_ENDING;
             continue;
         }
-        client_deliver(b, c, delivery_new(c, publish->body, f), TAG_NONE);
+        client_deliver(b, c, delivery_new(c, publish->body, f), BATCH_NONE);
         count++;
     }
-    part->has_copied = true;
-    part->queue->totals.copy_received++;
-    part->queue->totals.copy_delivered += count;
+    lq->has_copied = true;
+    lq->queue->totals.copy_received++;
+    lq->queue->totals.copy_delivered += count;
     return count;
 }

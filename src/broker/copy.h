@@ -5,10 +5,10 @@
 #include "rpc/rpc.h"
 
 struct broker;
-struct part;
+struct leader_queue;
 
 /* One delivery for each copy subscriber; returns how many. Borrows publish->body. */
 uint64_t
-copy_publish(struct broker *b, struct part *part, struct publish_fields *publish);
+copy_publish(struct broker *b, struct leader_queue *lq, struct publish_fields *publish);
 
 #endif

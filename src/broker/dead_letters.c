@@ -19,7 +19,7 @@ dead_letters_find(const struct state *s, const struct queue *q, const struct uui
 {
     const struct queue *dlq = dead_letters_queue(s, q);
     struct message *m = queue_message(q, id);
-    if (m != NULL && m->place == PLACE_DEAD)
+    if (m != NULL && m->state == MESSAGE_DEAD)
         return m;
     return dlq != NULL ? queue_message(dlq, id) : NULL;
 }

@@ -10,84 +10,84 @@
 
 /* When the next delay ends. */
 static void
-schedule(struct broker *b, struct part *part)
+schedule(struct broker *b, struct leader_queue *lq)
 {
     uint64_t next_ms = UINT64_MAX;
-    if (part->is_ripening)
+    if (lq->is_scanning_due)
         next_ms = b->clock.time_ms;
-    else if (part->delayed > 0)
-        next_ms = waiting_next_ms(part->queue, b->clock.time_ms);
+    else if (lq->delayed > 0)
+        next_ms = waiting_next_ms(lq->queue, b->clock.time_ms);
     if (next_ms != UINT64_MAX)
-        timer_set(b, &part->timers[TIMER_DELAY], next_ms);
+        timer_set(b, &lq->timers[TIMER_DELAY], next_ms);
     else
-        timer_cancel(b, &part->timers[TIMER_DELAY]);
+        timer_cancel(b, &lq->timers[TIMER_DELAY]);
 }
 
 void
-delay_message_waits(struct broker *b, struct part *part, struct message *m)
+delay_message_waits(struct broker *b, struct leader_queue *lq, struct message *m)
 {
-    assert(m->place == PLACE_WAITING && m->sent_mark == 0);
+    assert(m->state == MESSAGE_WAITING && m->sent_seq == 0);
     if (m->ready_ms <= b->clock.time_ms)
         return;
-    m->sent_mark = MARK_DELAYED;
-    part->delayed++;
-    struct timer *timer = &part->timers[TIMER_DELAY];
+    m->sent_seq = MARK_DELAYED;
+    lq->delayed++;
+    struct timer *timer = &lq->timers[TIMER_DELAY];
     if (!heap_is_linked(&timer->node) || timer->node.at > m->ready_ms)
         timer_set(b, timer, m->ready_ms);
 }
 
 void
-delay_message_leaves(struct part *part, struct message *m)
+delay_message_leaves(struct leader_queue *lq, struct message *m)
 {
-    if (m->place != PLACE_WAITING || m->sent_mark != MARK_DELAYED)
+    if (m->state != MESSAGE_WAITING || m->sent_seq != MARK_DELAYED)
         return;
-    assert(part->delayed > 0);
-    m->sent_mark = 0;
-    part->delayed--;
+    assert(lq->delayed > 0);
+    m->sent_seq = 0;
+    lq->delayed--;
 }
 
 /* One walk ends where it was to end when it began; what has become ready since is the
  * next one's. */
 void
-delays_ripen(struct broker *b, struct part *part)
+delays_expire(struct broker *b, struct leader_queue *lq)
 {
-    struct waiting_walk *walk = &part->ripe;
-    if (!part->is_ripening)
+    struct waiting_walk *walk = &lq->due;
+    if (!lq->is_scanning_due)
         *walk = waiting_walk(b->clock.before_ms, b->clock.time_ms);
-    struct message *m = waiting_walk_resume(part->queue, walk);
-    unsigned left = TURN_RIPE;
+    struct message *m = waiting_walk_resume(lq->queue, walk);
+    unsigned left = TICK_DUE_MAX;
     for (; left > 0 && (m != NULL || walk->until_ms < b->clock.time_ms); left--) {
         if (m == NULL) {
             *walk = waiting_walk(walk->until_ms, b->clock.time_ms);
-            m = waiting_walk_resume(part->queue, walk);
+            m = waiting_walk_resume(lq->queue, walk);
             continue;
         }
-        delay_message_leaves(part, m);
+        delay_message_leaves(lq, m);
         m = waiting_walk_next(walk, m);
     }
-    part->is_ripening = m != NULL || walk->until_ms < b->clock.time_ms;
-    schedule(b, part);
+    lq->is_scanning_due = m != NULL || walk->until_ms < b->clock.time_ms;
+    schedule(b, lq);
 }
 
 void
-delays_begin(struct broker *b, struct part *part)
+delays_begin(struct broker *b, struct leader_queue *lq)
 {
     struct waiting_walk walk = waiting_walk(b->clock.time_ms, UINT64_MAX);
-    struct message *m = waiting_walk_resume(part->queue, &walk);
+    struct message *m = waiting_walk_resume(lq->queue, &walk);
     for (; m != NULL; m = waiting_walk_next(&walk, m)) {
-        m->sent_mark = 0;
-        delay_message_waits(b, part, m);
+        m->sent_seq = 0;
+        delay_message_waits(b, lq, m);
     }
 }
 
 /* Messages stay when the term ends; their marks must not. */
 void
-delays_end(struct broker *b, struct part *part)
+delays_end(struct broker *b, struct leader_queue *lq)
 {
-    uint64_t from_ms = part->is_ripening ? part->ripe.after_ms : b->clock.time_ms;
+    uint64_t from_ms = lq->is_scanning_due ? lq->due.after_ms : b->clock.time_ms;
     struct waiting_walk walk = waiting_walk(from_ms, UINT64_MAX);
-    struct message *m = waiting_walk_resume(part->queue, &walk);
-    for (; m != NULL && part->delayed > 0; m = waiting_walk_next(&walk, m))
-        delay_message_leaves(part, m);
-    assert(part->delayed == 0);
+    struct message *m = waiting_walk_resume(lq->queue, &walk);
+    for (; m != NULL && lq->delayed > 0; m = waiting_walk_next(&walk, m))
+        delay_message_leaves(lq, m);
+    assert(lq->delayed == 0);
 }

@@ -9,16 +9,16 @@
 #include "queue/state.h"
 
 struct broker;
-struct part;
+struct leader_queue;
 
 /* m was published or given back, and waits: counts it as delayed if it is. */
-void delay_message_waits(struct broker *b, struct part *part, struct message *m);
+void delay_message_waits(struct broker *b, struct leader_queue *lq, struct message *m);
 /* m is about to leave the waiting ones. */
-void delay_message_leaves(struct part *part, struct message *m);
+void delay_message_leaves(struct leader_queue *lq, struct message *m);
 /* Delays have ended: takes the marks off, a turn's share. The caller dispatches. */
-void delays_ripen(struct broker *b, struct part *part);
+void delays_expire(struct broker *b, struct leader_queue *lq);
 /* A term begins and ends: messages stay, their marks are its own. */
-void delays_begin(struct broker *b, struct part *part);
-void delays_end(struct broker *b, struct part *part);
+void delays_begin(struct broker *b, struct leader_queue *lq);
+void delays_end(struct broker *b, struct leader_queue *lq);
 
 #endif

@@ -24,9 +24,9 @@ delivery_new(const struct client *c,
 {
     struct delivery *d = mem_alloc(sizeof *d);
     *d = (struct delivery){
-        .parcel.conn = c->id,
-        .parcel.origin = c->origin,
-        .parcel.kind = PARCEL_DELIVERY,
+        .rpc.conn = c->id,
+        .rpc.origin = c->origin,
+        .rpc.kind = RPC_DELIVERY,
         .body = blob_get(body),
         .fields = *fields,
         .charge_bytes = body->size + DELIVERY_EXTRA_BYTES,
@@ -35,11 +35,14 @@ delivery_new(const struct client *c,
 }
 
 void
-client_deliver(struct broker *b, struct client *c, struct delivery *d, uint64_t tag)
+client_deliver(struct broker *b,
+               struct client *c,
+               struct delivery *d,
+               uint64_t required_batch)
 {
     c->delivered++;
     c->charged += d->charge_bytes;
-    effect_post(b, c, &d->parcel, tag);
+    outbox_post(b, c, &d->rpc, required_batch);
 }
 
 static uint64_t
@@ -52,10 +55,10 @@ static bool
 may_emit(const struct client *c)
 {
     uint64_t unsent = unsent_bytes(c);
-    uint64_t most = c->is_link
-                        ? LIMIT_LINK_UNSENT_BYTES
-                        : c->part->queue->settings[SETTING_MAX_WRITE_QUEUE_BYTES] / 2;
-    return c->phase == CLIENT_OPEN && (unsent == 0 || unsent < most);
+    uint64_t max = c->is_link
+                       ? LIMIT_LINK_UNSENT_BYTES
+                       : c->lq->queue->settings[SETTING_MAX_WRITE_QUEUE_BYTES] / 2;
+    return c->phase == CLIENT_OPEN && (unsent == 0 || unsent < max);
 }
 
 /* Whether more has happened to it than the manual knows of, where only the end of a
@@ -63,12 +66,12 @@ may_emit(const struct client *c)
 static bool
 counts_deliveries(const struct message *m)
 {
-    if (m->was_retried || m->given.lease > 0 || m->given.origin != 0 ||
+    if (m->was_retried || m->delivery.lease > 0 || m->delivery.source_queue != 0 ||
         m->queue->settings[SETTING_MAX_DELIVERIES] > 0)
         return true;
-    for (unsigned i = 0; m->trail != NULL && i < m->trail->count; i++) {
-        uint8_t kind = m->trail->events[i].kind;
-        if (kind == TRAIL_RELEASED || kind == TRAIL_DETACHED)
+    for (unsigned i = 0; m->history != NULL && i < m->history->count; i++) {
+        uint8_t kind = m->history->events[i].kind;
+        if (kind == MSG_HISTORY_RELEASED || kind == MSG_HISTORY_DETACHED)
             return true;
     }
     return false;
@@ -82,211 +85,220 @@ delivery_of(const struct client *c, const struct message *m)
     d->has_id = true;
     if (c->is_link || (m->deliveries > 1 && counts_deliveries(m)))
         d->deliveries = m->deliveries;
-    if (m->given.origin == 0)
+    if (m->delivery.source_queue == 0)
         return d;
     struct dead_delivery *dead = mem_realloc(d, sizeof *dead);
-    dead->delivery.has_death = true;
-    dead->death = story_death(m);
+    dead->delivery.has_dead_letter = true;
+    dead->dead_letter = message_dead_letter_info(m);
     return &dead->delivery;
 }
 
 /* A durable message rests on its ASSIGN, one of durability 0 on its id alone. */
 static void
-emit(struct broker *b, struct seat *seat, struct message *m)
+emit(struct broker *b, struct consumer *consumer, struct message *m)
 {
-    struct client *c = seat->client;
+    struct client *c = consumer->client;
     client_deliver(b, c, delivery_of(c, m),
-                   m->fields.durability > 0 ? seat->assign_tag : b->volatile_tag);
-    m->sent_mark = c->delivered;
+                   m->fields.durability > 0 ? consumer->assign_batch
+                                            : b->volatile_batch);
+    m->sent_seq = c->delivered;
     m->is_unseen = false;
 }
 
 static struct message *
-next_held(const struct seat *seat, const struct message *m)
+next_in_flight(const struct consumer *consumer, const struct message *m)
 {
-    struct list_node *next = m->in_held.next;
-    if (next == &seat->session->held.head)
+    struct list_node *next = m->in_unacked.next;
+    if (next == &consumer->session->unacked.head)
         return NULL;
-    return CONTAINER_OF(next, struct message, in_held);
+    return CONTAINER_OF(next, struct message, in_unacked);
 }
 
 static void
-emit_all(struct broker *b, struct seat *seat)
+emit_all(struct broker *b, struct consumer *consumer)
 {
-    while (seat->next_emit != NULL && may_emit(seat->client)) {
-        struct message *m = seat->next_emit;
-        seat->next_emit = next_held(seat, m);
-        if (seat->is_replay || !m->was_sent)
-            emit(b, seat, m);
+    while (consumer->next_emit != NULL && may_emit(consumer->client)) {
+        struct message *m = consumer->next_emit;
+        consumer->next_emit = next_in_flight(consumer, m);
+        if (consumer->is_replay || !m->was_sent)
+            emit(b, consumer, m);
     }
-    if (seat->next_emit == NULL)
-        seat->is_replay = false;
+    if (consumer->next_emit == NULL)
+        consumer->is_replay = false;
 }
 
 /* Of a seat with a connection: it takes another message once its socket does. */
 static bool
-wants_more(const struct seat *seat)
+wants_more(const struct consumer *consumer)
 {
-    const struct session *x = seat->session;
-    return x->held_count < x->capacity &&
-           (!x->is_link || seat->client->delivered < seat->credit.limit);
+    const struct session *x = consumer->session;
+    return x->unacked_count < x->capacity &&
+           (!x->is_link || consumer->client->delivered < consumer->credit.limit);
 }
 
 bool
-seat_has_room(const struct seat *seat)
+consumer_is_ready(const struct consumer *consumer)
 {
-    return seat->client != NULL && !seat->client->is_paused &&
-           seat->next_emit == NULL && wants_more(seat) && may_emit(seat->client);
+    return consumer->client != NULL && !consumer->client->is_paused &&
+           consumer->next_emit == NULL && wants_more(consumer) &&
+           may_emit(consumer->client);
 }
 
 /* The rest of its credit is void. */
 static void
-end_drain(struct broker *b, struct seat *seat)
+end_drain(struct broker *b, struct consumer *consumer)
 {
     struct drained *drained = mem_calloc(1, sizeof *drained);
-    drained->parcel.conn = seat->client->id;
-    drained->parcel.kind = PARCEL_DRAINED;
-    drained->drain = seat->credit.drain;
-    effect_post(b, seat->client, &drained->parcel, batch_read_tag(b));
-    seat->credit = (struct credit_fields){0, 0};
-    list_remove(&seat->in_draining);
+    drained->rpc.conn = consumer->client->id;
+    drained->rpc.kind = RPC_DRAINED;
+    drained->drain = consumer->credit.drain;
+    outbox_post(b, consumer->client, &drained->rpc, batch_required_for_read(b));
+    consumer->credit = (struct credit_fields){0, 0};
+    list_remove(&consumer->in_draining);
 }
 
 void
-seat_update(struct broker *b, struct seat *seat)
+consumer_update(struct broker *b, struct consumer *consumer)
 {
-    if (seat->client != NULL)
-        emit_all(b, seat);
-    if (list_is_linked(&seat->in_draining) && !wants_more(seat))
-        end_drain(b, seat);
-    bool has_room = seat_has_room(seat);
-    if (has_room == tree_is_linked(&seat->in_room))
+    if (consumer->client != NULL)
+        emit_all(b, consumer);
+    if (list_is_linked(&consumer->in_draining) && !wants_more(consumer))
+        end_drain(b, consumer);
+    bool has_capacity = consumer_is_ready(consumer);
+    if (has_capacity == tree_is_linked(&consumer->in_ready))
         return;
-    if (has_room)
-        tree_insert(&seat->part->room, &seat->in_room);
+    if (has_capacity)
+        tree_insert(&consumer->lq->ready_consumers, &consumer->in_ready);
     else
-        tree_remove(&seat->part->room, &seat->in_room);
+        tree_remove(&consumer->lq->ready_consumers, &consumer->in_ready);
 }
 
 void
-seat_message_leaves(struct seat *seat, struct message *m)
+consumer_message_leaves(struct consumer *consumer, struct message *m)
 {
-    assert(m->holder == seat->session);
-    if (seat->next_emit == m)
-        seat->next_emit = next_held(seat, m);
+    assert(m->consumer == consumer->session);
+    if (consumer->next_emit == m)
+        consumer->next_emit = next_in_flight(consumer, m);
 }
 
 static void
-assign(struct broker *b, struct part *part, struct message *m, struct seat *seat)
+assign(struct broker *b,
+       struct leader_queue *lq,
+       struct message *m,
+       struct consumer *consumer)
 {
-    struct session *x = seat->session;
-    delay_message_leaves(part, m);
+    struct session *x = consumer->session;
+    delay_message_leaves(lq, m);
     if (m->fields.durability > 0) {
-        uint64_t stamp_ms = batch_begin(b, false);
-        message_assign(b->state, m, x, stamp_ms);
+        uint64_t timestamp_ms = batch_begin(b, false);
+        message_assign(b->state, m, x, timestamp_ms);
         struct record_message fields = {.id = m->id, .session = x->number};
-        batch_add_message(b, part, RECORD_ASSIGN, &fields);
-        seat->assign_tag = batch_open_number(b);
+        batch_add_message(b, lq, RECORD_ASSIGN, &fields);
+        consumer->assign_batch = batch_open_number(b);
     } else {
         message_assign(b->state, m, x, b->clock.time_ms);
         if (!x->has_received) {
             batch_begin(b, false);
             session_received(b->state, x);
             struct record_session fields = {.session = x->number};
-            batch_add_session(b, part, RECORD_SESSION_RECEIVED, &fields);
+            batch_add_session(b, lq, RECORD_SESSION_RECEIVED, &fields);
         }
     }
     m->is_unseen = true;
-    part->queue->totals.delivered++;
-    part->queue->totals.redelivered += m->deliveries > 1;
-    assert(seat->next_emit == NULL); /* it had room */
-    seat->next_emit = m;
-    seat_update(b, seat);
+    lq->queue->totals.delivered++;
+    lq->queue->totals.redelivered += m->deliveries > 1;
+    assert(consumer->next_emit == NULL); /* it had room */
+    consumer->next_emit = m;
+    consumer_update(b, consumer);
 }
 
 /* Given and gone in one step: it leaves when no later leader can give it again. */
 static void
-take(struct broker *b, struct part *part, struct message *m, struct seat *seat)
+take(struct broker *b,
+     struct leader_queue *lq,
+     struct message *m,
+     struct consumer *consumer)
 {
-    struct delivery *d = delivery_of(seat->client, m);
-    part->queue->totals.delivered++;
-    part->queue->totals.redelivered += d->deliveries++ > 0;
-    d->is_taken = true;
-    d->parcel.number = (uint32_t)(seat->client->delivered + 1);
-    delay_message_leaves(part, m);
-    struct deciding outer = receipts_begin(b, &d->parcel, false);
+    struct delivery *d = delivery_of(consumer->client, m);
+    lq->queue->totals.delivered++;
+    lq->queue->totals.redelivered += d->deliveries++ > 0;
+    d->is_presettled = true;
+    d->rpc.seq = (uint32_t)(consumer->client->delivered + 1);
+    delay_message_leaves(lq, m);
+    struct deciding outer = reply_log_begin(b, &d->rpc, false);
     if (m->fields.durability > 0)
-        receipts_note_taken(b, seat->client, d);
-    client_deliver(b, seat->client, d, settle_message(b, part, m, true));
-    receipts_end(b, outer);
-    client_set_taken(b, seat->client, unsent_bytes(seat->client));
-    seat_update(b, seat);
+        reply_log_add_presettled(b, consumer->client, d);
+    client_deliver(b, consumer->client, d, settle_message(b, lq, m, true));
+    reply_log_end(b, outer);
+    client_set_presettled_bytes(b, consumer->client, unsent_bytes(consumer->client));
+    consumer_update(b, consumer);
 }
 
 /* Sessions and polls take turns. */
 static void
-give_next(struct broker *b, struct part *part, struct message *m)
+give_next(struct broker *b, struct leader_queue *lq, struct message *m)
 {
-    struct tree_node *room = tree_first(&part->room);
-    if (room == NULL || (part->is_polls_turn && !list_is_empty(&part->polls))) {
-        part->is_polls_turn = false;
-        polls_serve(b, part);
+    struct tree_node *room = tree_first(&lq->ready_consumers);
+    if (room == NULL || (lq->prefers_polls && !list_is_empty(&lq->polls))) {
+        lq->prefers_polls = false;
+        polls_serve(b, lq);
         return;
     }
-    part->is_polls_turn = true;
-    struct seat *seat = CONTAINER_OF(room, struct seat, in_room);
-    if (seat->session->is_link && part->room.count > 1) {
-        tree_remove(&part->room, room); /* seat_update() puts it after the others */
-        seat->turn = ++part->turns;
+    lq->prefers_polls = true;
+    struct consumer *consumer = CONTAINER_OF(room, struct consumer, in_ready);
+    if (consumer->session->is_link && lq->ready_consumers.count > 1) {
+        tree_remove(&lq->ready_consumers,
+                    room); /* consumer_update() puts it after the others */
+        consumer->round_robin_seq = ++lq->round_robin_seq;
     }
-    if (seat->is_taking)
-        take(b, part, m, seat);
+    if (consumer->is_presettled)
+        take(b, lq, m, consumer);
     else
-        assign(b, part, m, seat);
+        assign(b, lq, m, consumer);
 }
 
 static void
-end_drains(struct broker *b, struct part *part)
+end_drains(struct broker *b, struct leader_queue *lq)
 {
-    LIST_FOREACH_SAFE (node, &part->draining) {
-        struct seat *seat = CONTAINER_OF(node, struct seat, in_draining);
-        end_drain(b, seat);
-        seat_update(b, seat);
+    LIST_FOREACH_SAFE (node, &lq->draining) {
+        struct consumer *consumer = CONTAINER_OF(node, struct consumer, in_draining);
+        end_drain(b, consumer);
+        consumer_update(b, consumer);
     }
 }
 
 void
-dispatch(struct broker *b, struct part *part)
+dispatch(struct broker *b, struct leader_queue *lq)
 {
     struct message *m;
-    if (expiry_is_due(b, part)) {
-        expiry_hurry(b, part);
+    if (expiry_is_due(b, lq)) {
+        expiry_hurry(b, lq);
         return;
     }
-    while (part_is_wanted(part) &&
-           (m = waiting_ready(part->queue, b->clock.time_ms)) != NULL) {
+    while (leader_queue_has_demand(lq) &&
+           (m = waiting_ready(lq->queue, b->clock.time_ms)) != NULL) {
         if (b->assigns_left == 0 || batch_is_overdue(b)) {
-            dispatch_soon(b, part);
+            dispatch_soon(b, lq);
             return;
         }
         b->assigns_left--;
         if (message_is_expired(m, b->clock.time_ms))
-            expiry_remove(b, part, m);
+            expiry_remove(b, lq, m);
         else
-            give_next(b, part, m);
+            give_next(b, lq, m);
     }
-    if (!list_is_empty(&part->draining) &&
-        waiting_ready(part->queue, b->clock.time_ms) == NULL)
-        end_drains(b, part);
-    if (list_is_linked(&part->in_dirty))
-        list_remove(&part->in_dirty);
+    if (!list_is_empty(&lq->draining) &&
+        waiting_ready(lq->queue, b->clock.time_ms) == NULL)
+        end_drains(b, lq);
+    if (list_is_linked(&lq->in_dirty))
+        list_remove(&lq->in_dirty);
 }
 
 void
-dispatch_soon(struct broker *b, struct part *part)
+dispatch_soon(struct broker *b, struct leader_queue *lq)
 {
-    if (!list_is_linked(&part->in_dirty))
-        list_push_back(&b->dirty, &part->in_dirty);
+    if (!list_is_linked(&lq->in_dirty))
+        list_push_back(&b->dirty, &lq->in_dirty);
 }
 
 void
@@ -294,7 +306,7 @@ dispatch_dirty(struct broker *b)
 {
     struct list_node *node;
     while (b->assigns_left > 0 && (node = list_pop_front(&b->dirty)) != NULL)
-        dispatch(b, CONTAINER_OF(node, struct part, in_dirty));
+        dispatch(b, CONTAINER_OF(node, struct leader_queue, in_dirty));
 }
 
 void
@@ -304,10 +316,10 @@ client_progress(struct broker *b, struct client *c, const struct signal *signal)
         c->sent = signal->bytes_sent;
     if (signal->frames_sent > c->frames_sent)
         c->frames_sent = signal->frames_sent;
-    if (c->seat == NULL)
+    if (c->consumer == NULL)
         return;
-    if (c->seat->is_taking)
-        client_set_taken(b, c, unsent_bytes(c));
-    seat_update(b, c->seat);
-    dispatch(b, c->part);
+    if (c->consumer->is_presettled)
+        client_set_presettled_bytes(b, c, unsent_bytes(c));
+    consumer_update(b, c->consumer);
+    dispatch(b, c->lq);
 }

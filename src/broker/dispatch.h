@@ -12,27 +12,29 @@
 
 struct broker;
 struct client;
-struct part;
-struct seat;
+struct leader_queue;
+struct consumer;
 
 /* Assigns while a message and room are there, at most the turn's share. */
-void dispatch(struct broker *b, struct part *part);
+void dispatch(struct broker *b, struct leader_queue *lq);
 /* The same in the next turn at the latest. */
-void dispatch_soon(struct broker *b, struct part *part);
+void dispatch_soon(struct broker *b, struct leader_queue *lq);
 /* Goes on where the last turn stopped. */
 void dispatch_dirty(struct broker *b);
 /* Capacity, what it holds, what is unsent or the connection has changed: emits what may
  * be, and takes the seat into the line of those with room, or out of it. */
-void seat_update(struct broker *b, struct seat *seat);
+void consumer_update(struct broker *b, struct consumer *consumer);
 /* Whether the seat has room now (dispatch's own rule, for broker_check). */
-bool seat_has_room(const struct seat *seat);
+bool consumer_is_ready(const struct consumer *consumer);
 /* m is about to leave what the seat's session holds. */
-void seat_message_leaves(struct seat *seat, struct message *m);
+void consumer_message_leaves(struct consumer *consumer, struct message *m);
 /* The connection took bytes. Takes nothing. */
 void client_progress(struct broker *b, struct client *c, const struct signal *signal);
 /* A delivery of a message, charged to the connection; the copy queue's has no id. */
-void
-client_deliver(struct broker *b, struct client *c, struct delivery *d, uint64_t tag);
+void client_deliver(struct broker *b,
+                    struct client *c,
+                    struct delivery *d,
+                    uint64_t required_batch);
 /* body: with all that the fields say; the delivery has a reference of its own. */
 struct delivery *delivery_new(const struct client *c,
                               struct blob *body,

@@ -10,7 +10,7 @@
 
 #include <assert.h>
 
-#define PAGE_LOOKED 4096 /* events that one page passes over at most */
+#define PAGE_SCANNED 4096 /* events that one page passes over at most */
 
 enum sight {
     SEES_NOTHING,
@@ -24,17 +24,17 @@ may_inspect(const struct viewer *viewer, uint32_t queue, struct slice name)
     if (viewer->key == NULL)
         return queue != 0 && viewer->queue == queue;
     if (queue == 0) /* only the pattern * fits the empty name */
-        return (access_rights(viewer->key, slice_of(NULL, 0)) & ACCESS_ADMIN) != 0;
-    return (access_rights(viewer->key, name) & ACCESS_TO_SEE) != 0;
+        return (access_permissions(viewer->key, slice_of(NULL, 0)) & ACCESS_ADMIN) != 0;
+    return (access_permissions(viewer->key, name) & ACCESS_TO_SEE) != 0;
 }
 
 static enum sight
 sight_of(const struct viewer *viewer, const struct record_event *f)
 {
-    bool is_run = f->action == EVENT_RUN_START || f->action == EVENT_RUN_END;
+    bool is_task = f->action == EVENT_TASK_START || f->action == EVENT_TASK_END;
     if (viewer->is_operator || may_inspect(viewer, f->queue, f->name))
         return SEES_ALL;
-    if (is_run && f->topic != 0 && may_inspect(viewer, f->topic, f->topic_name))
+    if (is_task && f->topic != 0 && may_inspect(viewer, f->topic, f->topic_name))
         return SEES_NO_ACTOR;
     return SEES_NOTHING;
 }
@@ -47,7 +47,7 @@ put_unless_empty(struct json_writer *w, const char *key, struct slice text)
 }
 
 static void
-put_event(struct json_writer *w, const struct kept_event *e, enum sight sight)
+put_event(struct json_writer *w, const struct stored_event *e, enum sight sight)
 {
     static const char *const kinds[ACTOR_KINDS] = {"cluster", "user", "login", "key",
                                                    "anonymous"};
@@ -93,12 +93,12 @@ broker_read_events(const struct broker *b,
                    struct json_writer *w)
 {
     assert(b->is_leading && query->count > 0);
-    const struct kept_event *e = events_after(b->state, query->after);
-    const struct kept_event *last = events_newest(b->state);
+    const struct stored_event *e = events_after(b->state, query->after);
+    const struct stored_event *last = events_newest(b->state);
     size_t full_size = w->out->size + EVENTS_PAGE_BYTES;
     uint32_t count = 0;
     json_array_begin(w, "events");
-    for (int looked = 0; e != NULL && looked < PAGE_LOOKED; looked++) {
+    for (int scanned = 0; e != NULL && scanned < PAGE_SCANNED; scanned++) {
         enum sight sight = fits(query, &e->fields, b->clock.time_ms)
                                ? sight_of(viewer, &e->fields)
                                : SEES_NOTHING;
@@ -123,8 +123,8 @@ broker_read_latest_audit(const struct broker *b,
                          struct json_writer *w)
 {
     const struct event_query query = {.list = EVENTS_AUDIT};
-    const struct kept_event *e = events_newest(b->state);
-    for (int looked = 0; e != NULL && count > 0 && looked < PAGE_LOOKED; looked++) {
+    const struct stored_event *e = events_newest(b->state);
+    for (int scanned = 0; e != NULL && count > 0 && scanned < PAGE_SCANNED; scanned++) {
         enum sight sight = sight_of(viewer, &e->fields);
         if (sight != SEES_NOTHING && fits(&query, &e->fields, b->clock.time_ms)) {
             put_event(w, e, sight);
@@ -147,8 +147,8 @@ static struct viewer
 viewer_of(const struct broker *b, const struct client *c, struct access_key *room)
 {
     if (c->key_login == NULL)
-        return (struct viewer){.queue = c->part->queue->number};
-    rights_of(b, c, room);
+        return (struct viewer){.queue = c->lq->queue->number};
+    authz_permissions_of(b, c, room);
     return (struct viewer){.key = room};
 }
 
@@ -159,13 +159,13 @@ events_may_listen(const struct broker *b, const struct client *c)
     uint32_t here = 0;
     LIST_FOREACH (node, &b->listeners) {
         all++;
-        here += CONTAINER_OF(node, struct client, in_listeners)->part == c->part;
+        here += CONTAINER_OF(node, struct client, in_listeners)->lq == c->lq;
     }
     return all < EVENTS_LISTENERS && here < EVENTS_QUEUE_LISTENERS;
 }
 
 unsigned
-events_answer(struct broker *b, struct client *c, struct request *r)
+events_reply(struct broker *b, struct client *c, struct request *r)
 {
     const struct admin_fields *fields = r->admin;
     bool wants_pushes = fields->has_subscribe && fields->flag;
@@ -180,7 +180,7 @@ events_answer(struct broker *b, struct client *c, struct request *r)
     json_write_begin(&w, &r->admin->members);
     bool has_more = broker_read_events(b, &fields->events, &viewer, &w);
     if (wants_pushes && !has_more) {
-        const struct kept_event *last = events_newest(b->state);
+        const struct stored_event *last = events_newest(b->state);
         r->reply.number = 1 + (last == NULL ? 0 : last->number);
         list_push_back(&b->listeners, &c->in_listeners);
     }
@@ -188,7 +188,7 @@ events_answer(struct broker *b, struct client *c, struct request *r)
 }
 
 static void
-push_to(struct broker *b, struct client *c, const struct kept_event *e)
+push_to(struct broker *b, struct client *c, const struct stored_event *e)
 {
     struct access_key key;
     struct viewer viewer = viewer_of(b, c, &key);
@@ -197,18 +197,18 @@ push_to(struct broker *b, struct client *c, const struct kept_event *e)
     if (sight == SEES_NOTHING || c->phase != CLIENT_OPEN)
         return;
     struct push *push = mem_calloc(1, sizeof *push);
-    push->parcel.conn = c->id;
-    push->parcel.kind = PARCEL_PUSH;
+    push->rpc.conn = c->id;
+    push->rpc.kind = RPC_PUSH;
     push->event_number = e->number;
     json_write_begin(&w, &push->event);
     put_event(&w, e, sight);
-    effect_post(b, c, &push->parcel, batch_read_tag(b));
+    outbox_post(b, c, &push->rpc, batch_required_for_read(b));
 }
 
 void
-events_push(struct broker *b, const struct kept_event *e)
+events_push(struct broker *b, const struct stored_event *e)
 {
-    if (!events_action_is_in(e->fields.action, EVENTS_NOTICES))
+    if (!events_action_is_in(e->fields.action, EVENTS_NOTIFICATIONS))
         return;
     LIST_FOREACH (node, &b->listeners)
         push_to(b, CONTAINER_OF(node, struct client, in_listeners), e);
@@ -218,11 +218,11 @@ events_push(struct broker *b, const struct kept_event *e)
 void
 events_listen_again(struct broker *b, struct client *c, uint64_t last_event)
 {
-    const struct kept_event *e = events_newest(b->state);
-    if (e != NULL && e->number > last_event + PAGE_LOOKED)
-        last_event = e->number - PAGE_LOOKED;
+    const struct stored_event *e = events_newest(b->state);
+    if (e != NULL && e->number > last_event + PAGE_SCANNED)
+        last_event = e->number - PAGE_SCANNED;
     for (e = events_after(b->state, last_event); e != NULL; e = events_next(e))
-        if (events_action_is_in(e->fields.action, EVENTS_NOTICES))
+        if (events_action_is_in(e->fields.action, EVENTS_NOTIFICATIONS))
             push_to(b, c, e);
     list_push_back(&b->listeners, &c->in_listeners);
 }

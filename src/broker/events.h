@@ -16,7 +16,7 @@
 
 struct broker;
 struct client;
-struct kept_event;
+struct stored_event;
 
 /* All zero: sees nothing. */
 struct viewer {
@@ -49,13 +49,13 @@ const struct event_totals *broker_event_totals(const struct broker *b);
 
 /* --- For src/broker --- */
 
-/* ADMIN_AUDIT and ADMIN_NOTICES: fills in the reply, or gives a failure. */
-unsigned events_answer(struct broker *b, struct client *c, struct request *r) MUST_USE;
+/* ADMIN_AUDIT and ADMIN_NOTIFICATIONS: fills in the reply, or gives a failure. */
+unsigned events_reply(struct broker *b, struct client *c, struct request *r) MUST_USE;
 /* There is room for one more listener. */
 bool events_may_listen(const struct broker *b, const struct client *c);
 /* It listened under the leader before, and has those up to that one. */
 void events_listen_again(struct broker *b, struct client *c, uint64_t last_event);
 /* A new event of the open batch. */
-void events_push(struct broker *b, const struct kept_event *e);
+void events_push(struct broker *b, const struct stored_event *e);
 
 #endif

@@ -22,19 +22,20 @@ subscription_at(const struct list_node *node)
  * message, so the publisher is told. */
 unsigned
 fanout_check(const struct broker *b,
-             const struct part *part,
+             const struct leader_queue *lq,
              const struct publish_fields *publish)
 {
     struct labels labels = publish_labels(publish);
     if (publish->has_bad_labels)
         return FAILURE_LABELS;
     if (b->is_full)
-        return FAILURE_NO_ROOM;
-    if (part->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0)
+        return FAILURE_NO_DISK_SPACE;
+    if (lq->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0)
         return 0;
-    LIST_FOREACH (node, &part->queue->topic->subscriptions) {
+    LIST_FOREACH (node, &lq->queue->topic->subscriptions) {
         const struct subscription *sub = subscription_at(node);
-        if (subscription_takes(sub, &labels) && !subscription_has_room(b, sub->queue))
+        if (subscription_matches(sub, &labels) &&
+            !subscription_has_capacity(b, sub->queue))
             return FAILURE_QUEUE_FULL;
     }
     return 0;
@@ -57,9 +58,9 @@ leave_full_ones_behind(struct broker *b,
     uint64_t order = 1;
     LIST_FOREACH (node, &t->subscriptions) {
         const struct subscription *sub = subscription_at(node);
-        if (!subscription_takes(sub, labels))
+        if (!subscription_matches(sub, labels))
             continue;
-        if (subscription_has_room(b, sub->queue)) {
+        if (subscription_has_capacity(b, sub->queue)) {
             order = sub->queue->next_order > order ? sub->queue->next_order : order;
             continue;
         }
@@ -77,21 +78,21 @@ write_envelope(uint8_t out[ENVELOPE_BYTES],
                const struct labels *labels)
 {
     put_u64(out, sequence);
-    out[ENVELOPE_HEAD_BYTES - 1] = (uint8_t)labels->kind.size;
+    out[ENVELOPE_HEADER_BYTES - 1] = (uint8_t)labels->kind.size;
     uint8_t *end =
-        mempcpy(out + ENVELOPE_HEAD_BYTES, labels->kind.data, labels->kind.size);
+        mempcpy(out + ENVELOPE_HEADER_BYTES, labels->kind.data, labels->kind.size);
     end = mempcpy(end, labels->path.data, labels->path.size);
     return slice_of(out, (size_t)(end - out));
 }
 
 void
 fanout_publish(struct broker *b,
-               struct part *part,
+               struct leader_queue *lq,
                const struct publish_fields *asked,
                const struct record_publish *publish,
                const struct labels *labels)
 {
-    struct queue *q = part->queue;
+    struct queue *q = lq->queue;
     const struct topic *t = q->topic;
     uint8_t envelope[ENVELOPE_BYTES];
     struct record record;
@@ -106,16 +107,16 @@ fanout_publish(struct broker *b,
     p->order = leave_full_ones_behind(b, t, labels);
     p->envelope = write_envelope(envelope, t->end.sequence, labels);
     p->fields.envelope_size = (uint16_t)p->envelope.size;
-    p->place = topic_next_place(q, p->fields.received_ms);
+    p->location = topic_next_location(q, p->fields.received_ms);
 
     batch_begin(b, p->fields.durability == 2);
-    p->encoded = batch_add(b, part, &record);
-    receipts_note_body(b, asked, p->encoded, p->fields.body_size);
+    p->encoded = batch_add(b, lq, &record);
+    reply_log_add_body_ref(b, asked, p->encoded, p->fields.body_size);
     topic_publish(b->state, q, p, subscription_waits_cb, b);
-    feeders_hear(b, q, p);
+    backfills_on_publish(b, q, p);
     b->batches.copies += t->subscription_count;
     if (topic_archive_bytes(t) > q->settings[SETTING_ARCHIVE_MAX_BYTES])
-        fanout_trim(b, part);
+        fanout_trim(b, lq);
 }
 
 /* --- The bounds of the archive --- */
@@ -130,16 +131,16 @@ drop_segments(struct broker *b, struct queue *q, uint32_t count)
     record.count = count;
     batch_begin(b, true);
     topic_trim(b->state, q, count);
-    batch_add(b, part_of(q), &record);
+    batch_add(b, leader_queue_of(q), &record);
 }
 
 void
-fanout_trim(struct broker *b, struct part *part)
+fanout_trim(struct broker *b, struct leader_queue *lq)
 {
-    struct queue *q = part->queue;
+    struct queue *q = lq->queue;
     const struct topic *t = q->topic;
     uint32_t count = 0;
-    for (; count < t->count - t->first && count < LIMIT_SWEEP_MESSAGES; count++) {
+    for (; count < t->count - t->first && count < LIMIT_BULK_MESSAGES; count++) {
         const struct archive_segment *segment = &t->segments[t->first + count];
         if (t->end.position - segment->start.position <=
                 q->settings[SETTING_ARCHIVE_MAX_BYTES] &&
@@ -158,8 +159,8 @@ broker_drop_segments(struct broker *b, uint32_t topic, uint32_t count)
     uint64_t before = topic_archive_bytes(q->topic);
     assert(b->is_leading && count > 0);
     batch_pin(b);
-    for (; count > LIMIT_SWEEP_MESSAGES; count -= LIMIT_SWEEP_MESSAGES)
-        drop_segments(b, q, LIMIT_SWEEP_MESSAGES);
+    for (; count > LIMIT_BULK_MESSAGES; count -= LIMIT_BULK_MESSAGES)
+        drop_segments(b, q, LIMIT_BULK_MESSAGES);
     drop_segments(b, q, count);
     audit_trim(b, q, EVENT_DROP, before - topic_archive_bytes(q->topic));
     batch_unpin(b);
@@ -184,26 +185,26 @@ find_oldest(const struct state *s)
 }
 
 /* Each trimmed segment causes one TOPIC_TRIM record and at most one event. */
-BATCH_ASSERT_BOUNDED(2 * TURN_SHED, 1024);
+BATCH_ASSERT_BOUNDED(2 * TICK_TRIMS_MAX, 1024);
 
 uint64_t
-broker_shed_archives(struct broker *b, uint64_t size_bytes)
+broker_trim_archives(struct broker *b, uint64_t size_bytes)
 {
-    uint64_t shed_bytes = 0;
+    uint64_t trim_bytes = 0;
     assert(b->is_leading);
     if (size_bytes == 0 || find_oldest(b->state) == NULL)
         return 0;
     batch_pin(b);
-    for (int i = 0; i < TURN_SHED && shed_bytes < size_bytes; i++) {
+    for (int i = 0; i < TICK_TRIMS_MAX && trim_bytes < size_bytes; i++) {
         struct queue *q = find_oldest(b->state);
         if (q == NULL)
             break;
         uint32_t segment_bytes = q->topic->segments[q->topic->first].size_bytes;
-        shed_bytes += segment_bytes;
-        part_of(q)->shed_bytes += segment_bytes;
+        trim_bytes += segment_bytes;
+        leader_queue_of(q)->trim_bytes += segment_bytes;
         drop_segments(b, q, 1);
     }
-    audit_shed(b);
+    audit_space_trims(b);
     batch_unpin(b);
-    return shed_bytes;
+    return trim_bytes;
 }

@@ -5,7 +5,7 @@
 #include "rpc/rpc.h"
 
 struct broker;
-struct part;
+struct leader_queue;
 struct queue;
 
 /* Returns the maximum size in bytes of the subscription records that one request to this topic
@@ -13,16 +13,16 @@ struct queue;
 uint64_t fanout_max_bytes(const struct queue *topic);
 /* What publish_check() asks of a topic instead of room: 0 or a failure. */
 unsigned fanout_check(const struct broker *b,
-                      const struct part *part,
+                      const struct leader_queue *lq,
                       const struct publish_fields *publish);
 /* Decides the publish; its order, envelope and place are made here. Subscriptions that have
  * no room fall behind first. Those that have a consumer are left to dispatch_dirty(). */
 void fanout_publish(struct broker *b,
-                    struct part *part,
+                    struct leader_queue *lq,
                     const struct publish_fields *asked,
                     const struct record_publish *publish,
                     const struct labels *labels);
 /* Drops the segments that archive-days and archive-max-bytes leave no place for. */
-void fanout_trim(struct broker *b, struct part *part);
+void fanout_trim(struct broker *b, struct leader_queue *lq);
 
 #endif

@@ -29,22 +29,22 @@ void broker_pause_origin(struct broker *b, uint16_t origin, bool is_paused);
 void broker_mark_undelivered(struct broker *b, const struct delivery *d);
 
 /* A client of the term before goes on; takes the parcel. It is sent what it has missed, or
- * PARCEL_CLOSE when its queue, its login or its session is not what it was. */
-void broker_attach(struct broker *b, struct attach *attach);
+ * RPC_CLOSE when its queue, its login or its session is not what it was. */
+void broker_reattach(struct broker *b, struct reattach *attach);
 /* While gateways are awaited, the sessions of the term before that are worth nothing without
  * their connection are kept: links, and those that were never given a message. */
 void broker_await_gateways(struct broker *b, bool is_awaiting);
 /* The term is about to end: what is committed and has not left, also while it is held. It is
  * not for clients. */
-void broker_take_unsaid(struct broker *b, struct mail_chain *out);
+void broker_take_unsent(struct broker *b, struct mail_list *out);
 
 /* A body in an entry that a gateway has too, in a request that is not answered yet. */
-struct loan {
+struct body_ref {
     uint64_t conn;
     uint32_t number; /* of the request */
     uint16_t origin;
-    uint8_t part;    /* which message of a call */
-    uint32_t offset; /* in the entry */
+    uint8_t message_index; /* which message of a call */
+    uint32_t offset;       /* in the entry */
     uint32_t size_bytes;
 };
 

@@ -18,10 +18,10 @@
 static int
 compare_room(const struct tree_node *a, const struct tree_node *b)
 {
-    const struct seat *x = CONTAINER_OF(a, struct seat, in_room);
-    const struct seat *y = CONTAINER_OF(b, struct seat, in_room);
-    if (x->turn != y->turn)
-        return x->turn < y->turn ? -1 : 1;
+    const struct consumer *x = CONTAINER_OF(a, struct consumer, in_ready);
+    const struct consumer *y = CONTAINER_OF(b, struct consumer, in_ready);
+    if (x->round_robin_seq != y->round_robin_seq)
+        return x->round_robin_seq < y->round_robin_seq ? -1 : 1;
     return (x->session->number > y->session->number) -
            (x->session->number < y->session->number);
 }
@@ -29,10 +29,10 @@ compare_room(const struct tree_node *a, const struct tree_node *b)
 static int
 compare_saved(const struct tree_node *a, const struct tree_node *b)
 {
-    const struct session *x = CONTAINER_OF(a, struct seat, in_saved)->session;
-    const struct session *y = CONTAINER_OF(b, struct seat, in_saved)->session;
-    if (seat_of(x)->has_no_time != seat_of(y)->has_no_time)
-        return seat_of(x)->has_no_time ? -1 : 1;
+    const struct session *x = CONTAINER_OF(a, struct consumer, in_saved)->session;
+    const struct session *y = CONTAINER_OF(b, struct consumer, in_saved)->session;
+    if (consumer_of(x)->has_no_time != consumer_of(y)->has_no_time)
+        return consumer_of(x)->has_no_time ? -1 : 1;
     if (x->saved_ms != y->saved_ms)
         return x->saved_ms < y->saved_ms ? -1 : 1;
     return (x->number > y->number) - (x->number < y->number);
@@ -40,78 +40,79 @@ compare_saved(const struct tree_node *a, const struct tree_node *b)
 
 /* Marks of an earlier term are worth nothing. */
 static void
-clear_held_marks(struct session *x)
+clear_in_flight_marks(struct session *x)
 {
-    LIST_FOREACH (node, &x->held) {
-        struct message *m = CONTAINER_OF(node, struct message, in_held);
-        m->sent_mark = 0;
+    LIST_FOREACH (node, &x->unacked) {
+        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        m->sent_seq = 0;
         m->was_sent = m->is_unseen = false;
     }
 }
 
-struct part *
-part_new(struct broker *b, struct queue *q)
+struct leader_queue *
+leader_queue_new(struct broker *b, struct queue *q)
 {
     assert(q->leader == NULL);
-    struct part *part = mem_calloc(1, sizeof *part);
-    part->queue = q;
-    q->leader = part;
-    list_init(&part->clients);
-    list_init(&part->copy_subscribers);
-    list_init(&part->polls);
-    list_init(&part->paused_polls);
-    list_init(&part->draining);
-    part->used_ms = b->clock.time_ms;
-    tree_init(&part->room, compare_room);
-    tree_init(&part->saved, compare_saved);
-    for (unsigned kind = 0; kind < PART_TIMERS; kind++) {
-        part->timers[kind].kind = (enum timer_kind)kind;
-        part->timers[kind].owner = part;
+    struct leader_queue *lq = mem_calloc(1, sizeof *lq);
+    lq->queue = q;
+    q->leader = lq;
+    list_init(&lq->clients);
+    list_init(&lq->copy_subscribers);
+    list_init(&lq->polls);
+    list_init(&lq->paused_polls);
+    list_init(&lq->draining);
+    lq->used_ms = b->clock.time_ms;
+    tree_init(&lq->ready_consumers, compare_room);
+    tree_init(&lq->saved, compare_saved);
+    for (unsigned kind = 0; kind < LEADER_QUEUE_TIMERS; kind++) {
+        lq->timers[kind].kind = (enum timer_kind)kind;
+        lq->timers[kind].owner = lq;
     }
-    for (struct tree_node *n = tree_first(&q->line); n != NULL; n = tree_next(n)) {
-        struct session *x = CONTAINER_OF(n, struct session, in_line);
-        clear_held_marks(x);
-        seat_new_saved(part, x);
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
+         n = tree_next(n)) {
+        struct session *x = CONTAINER_OF(n, struct session, in_session_order);
+        clear_in_flight_marks(x);
+        consumer_new_saved(lq, x);
     }
-    delays_begin(b, part);
-    sessions_schedule(b, part);
-    leases_schedule(b, part);
-    notices_schedule(b, part);
-    expiry_schedule(b, part);
-    runners_begin(b, part);
-    part->feeder =
-        (struct feeder){.part = part, .timer = &part->timers[TIMER_CATCH_UP]};
+    delays_begin(b, lq);
+    sessions_schedule(b, lq);
+    leases_schedule(b, lq);
+    notifications_schedule(b, lq);
+    expiry_schedule(b, lq);
+    task_runners_begin(b, lq);
+    lq->backfill = (struct backfill){.lq = lq, .timer = &lq->timers[TIMER_CATCH_UP]};
     if (q->subscription != NULL)
-        timer_set(b, part->feeder.timer, 0);
-    stats_begin(b, part);
-    return part;
+        timer_set(b, lq->backfill.timer, 0);
+    stats_begin(b, lq);
+    return lq;
 }
 
 void
-part_free(struct broker *b, struct part *part)
+leader_queue_free(struct broker *b, struct leader_queue *lq)
 {
-    struct queue *q = part->queue;
-    assert(list_is_empty(&part->clients) && list_is_empty(&part->copy_subscribers));
-    polls_drop(b, part);
-    purge_drop(part);
-    runners_drop(b, part);
-    feeder_fini(&part->feeder);
-    delays_end(b, part);
-    for (struct tree_node *n = tree_first(&q->line); n != NULL; n = tree_next(n)) {
-        struct session *x = CONTAINER_OF(n, struct session, in_line);
+    struct queue *q = lq->queue;
+    assert(list_is_empty(&lq->clients) && list_is_empty(&lq->copy_subscribers));
+    polls_drop(b, lq);
+    purge_drop(lq);
+    task_runners_drop(b, lq);
+    backfill_fini(&lq->backfill);
+    delays_end(b, lq);
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
+         n = tree_next(n)) {
+        struct session *x = CONTAINER_OF(n, struct session, in_session_order);
         mem_free(x->leader);
         x->leader = NULL;
     }
-    for (unsigned kind = 0; kind < PART_TIMERS; kind++)
-        timer_cancel(b, &part->timers[kind]);
-    if (list_is_linked(&part->in_dirty))
-        list_remove(&part->in_dirty);
+    for (unsigned kind = 0; kind < LEADER_QUEUE_TIMERS; kind++)
+        timer_cancel(b, &lq->timers[kind]);
+    if (list_is_linked(&lq->in_dirty))
+        list_remove(&lq->in_dirty);
     q->leader = NULL;
-    mem_free(part);
+    mem_free(lq);
 }
 
 enum status
-part_led_queue(const struct broker *b, struct slice name, struct queue **ret_queue)
+leader_queue_find(const struct broker *b, struct slice name, struct queue **ret_queue)
 {
     struct queue *q = b->is_leading ? state_queue_by_name(b->state, name) : NULL;
     if (q == NULL)

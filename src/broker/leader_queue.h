@@ -6,16 +6,16 @@
 #include "queue/state.h"
 
 struct broker;
-struct part;
+struct leader_queue;
 
 /* Makes the part of a queue, with seats for its sessions, all of which are saved. */
-struct part *part_new(struct broker *b, struct queue *q);
+struct leader_queue *leader_queue_new(struct broker *b, struct queue *q);
 /* Its connections must be gone. Frees the seats too, and clears the leader pointers. */
-void part_free(struct broker *b, struct part *part);
+void leader_queue_free(struct broker *b, struct leader_queue *lq);
 
 /* The queue of that name, on the leader: ST_NOTLEADER, ST_NOTFOUND. */
-enum status part_led_queue(const struct broker *b,
-                           struct slice name,
-                           struct queue **ret_queue) MUST_USE;
+enum status leader_queue_find(const struct broker *b,
+                              struct slice name,
+                              struct queue **ret_queue) MUST_USE;
 
 #endif

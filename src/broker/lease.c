@@ -18,33 +18,33 @@ static void
 note_waits(void *ctx, struct message *m)
 {
     struct broker *b = ctx;
-    struct part *part = part_of(m->queue);
-    delay_message_waits(b, part, m);
-    dispatch_soon(b, part);
+    struct leader_queue *lq = leader_queue_of(m->queue);
+    delay_message_waits(b, lq, m);
+    dispatch_soon(b, lq);
 }
 
 static void
 note_dies(void *ctx, const struct queue *q)
 {
-    notices_schedule(ctx, part_of(q));
+    notifications_schedule(ctx, leader_queue_of(q));
 }
 
-struct returning
-returns_begin(struct broker *b, const struct queue *q, uint64_t stamp_ms)
+struct requeue
+requeue_begin(struct broker *b, const struct queue *q, uint64_t timestamp_ms)
 {
     const struct queue *target = queue_dead_target(b->state, q);
-    return (struct returning){
-        .now_ms = stamp_ms,
+    return (struct requeue){
+        .now_ms = timestamp_ms,
         .order = q->next_order,
         .dead_order = target == NULL ? 0 : target->next_order,
         .waits_cb = note_waits,
-        .dies_cb = note_dies,
+        .dead_letter_cb = note_dies,
         .ctx = b,
     };
 }
 
 void
-returns_end(struct queue *q, const struct returning *how)
+requeue_end(struct queue *q, const struct requeue *how)
 {
     q->totals.dead_for[DEAD_ATTEMPTS] += how->exhausted;
 }
@@ -55,8 +55,8 @@ return_one(struct broker *b, struct message *m, const struct record_return *back
 {
     struct queue *q = m->queue;
     bool is_durable = m->fields.durability > 0;
-    uint64_t stamp_ms = is_durable ? batch_begin_now(b, false) : b->clock.time_ms;
-    struct returning how = returns_begin(b, q, stamp_ms);
+    uint64_t timestamp_ms = is_durable ? batch_begin_now(b, false) : b->clock.time_ms;
+    struct requeue how = requeue_begin(b, q, timestamp_ms);
     struct record record;
     record.type = RECORD_RETURN;
     record.queue = q->number;
@@ -64,35 +64,35 @@ return_one(struct broker *b, struct message *m, const struct record_return *back
     record.back.dead_order = how.dead_order;
     how.order = back->order;
     how.ready_ms = back->ready_ms;
-    how.kind = TRAIL_RELEASED;
+    how.kind = MSG_HISTORY_RELEASED;
     how.is_unseen = back->is_unseen != 0;
-    message_return(b->state, m, &how);
-    returns_end(q, &how);
+    message_requeue(b->state, m, &how);
+    requeue_end(q, &how);
     if (!is_durable)
-        return b->volatile_tag;
-    batch_add(b, part_of(q), &record);
+        return b->volatile_batch;
+    batch_add(b, leader_queue_of(q), &record);
     return batch_open_number(b);
 }
 
 void
-return_unseen(struct broker *b, struct message *m, uint64_t order)
+requeue_unseen(struct broker *b, struct message *m, uint64_t order)
 {
     struct record_return back = {.id = m->id, .order = order, .is_unseen = 1};
-    m->queue->totals.returned++;
+    m->queue->totals.requeued++;
     return_one(b, m, &back);
 }
 
 uint64_t
-return_to_place(struct broker *b, struct message *m)
+requeue_in_place(struct broker *b, struct message *m)
 {
     struct record_return back = {
         .id = m->id, .ready_ms = m->ready_ms, .order = m->order, .is_unseen = 1};
-    m->queue->totals.returned++;
+    m->queue->totals.requeued++;
     return return_one(b, m, &back);
 }
 
 uint64_t
-return_released(struct broker *b, struct message *m, uint64_t ready_ms)
+requeue_released(struct broker *b, struct message *m, uint64_t ready_ms)
 {
     m->was_retried = true;
     struct record_return back = {
@@ -100,28 +100,28 @@ return_released(struct broker *b, struct message *m, uint64_t ready_ms)
         .ready_ms = ready_ms,
         .order = m->queue->next_order,
     };
-    m->queue->totals.returned++;
+    m->queue->totals.requeued++;
     return return_one(b, m, &back);
 }
 
 /* --- Leases --- */
 
 static void
-await_end(struct broker *b, struct part *part, uint64_t until_ms)
+await_end(struct broker *b, struct leader_queue *lq, uint64_t until_ms)
 {
-    struct timer *timer = &part->timers[TIMER_LEASES];
+    struct timer *timer = &lq->timers[TIMER_LEASES];
     if (!heap_is_linked(&timer->node) || timer->node.at > until_ms)
         timer_set(b, timer, until_ms);
 }
 
 void
-leases_schedule(struct broker *b, struct part *part)
+leases_schedule(struct broker *b, struct leader_queue *lq)
 {
-    const struct message *first = leased_first(part->queue);
+    const struct message *first = leased_first(lq->queue);
     if (first == NULL)
-        timer_cancel(b, &part->timers[TIMER_LEASES]);
+        timer_cancel(b, &lq->timers[TIMER_LEASES]);
     else
-        timer_set(b, &part->timers[TIMER_LEASES], first->until_ms);
+        timer_set(b, &lq->timers[TIMER_LEASES], first->until_ms);
 }
 
 static uint64_t
@@ -130,22 +130,22 @@ set_lease(struct broker *b,
           enum record_type type,
           const struct record_lease *lease)
 {
-    struct part *part = part_of(m->queue);
+    struct leader_queue *lq = leader_queue_of(m->queue);
     bool is_durable = m->fields.durability > 0;
-    uint64_t stamp_ms = is_durable ? batch_begin(b, false) : b->clock.time_ms;
-    delay_message_leaves(part, m);
+    uint64_t timestamp_ms = is_durable ? batch_begin(b, false) : b->clock.time_ms;
+    delay_message_leaves(lq, m);
     if (type == RECORD_LEASE)
-        message_lease(b->state, m, lease, stamp_ms);
+        message_lease(b->state, m, lease, timestamp_ms);
     else
         message_extend(b->state, m, lease);
-    await_end(b, part, lease->until_ms);
+    await_end(b, lq, lease->until_ms);
     if (!is_durable)
-        return b->volatile_tag;
+        return b->volatile_batch;
     struct record record;
     record.type = type;
     record.queue = m->queue->number;
     record.lease = *lease;
-    batch_add(b, part, &record);
+    batch_add(b, lq, &record);
     return batch_open_number(b);
 }
 
@@ -154,7 +154,7 @@ set_lease(struct broker *b,
 static uint32_t
 next_lease(const struct message *m)
 {
-    return m->given.lease == UINT32_MAX ? 1 : m->given.lease + 1;
+    return m->delivery.lease == UINT32_MAX ? 1 : m->delivery.lease + 1;
 }
 
 uint64_t
@@ -170,17 +170,14 @@ lease_begin(struct broker *b, struct message *m, uint64_t secs)
 uint64_t
 lease_extend(struct broker *b, struct message *m, uint64_t secs, bool is_renewed)
 {
-    struct record_lease lease = {m->id, is_renewed ? next_lease(m) : m->given.lease,
+    struct record_lease lease = {m->id, is_renewed ? next_lease(m) : m->delivery.lease,
                                  b->clock.time_ms + 1000 * secs};
     return set_lease(b, m, RECORD_EXTEND, &lease);
 }
 
 /* Of durability 0: no record says so. Their orders are after those of the record. */
 static void
-expire_volatile(struct broker *b,
-                struct queue *q,
-                uint32_t count,
-                struct returning *how)
+expire_volatile(struct broker *b, struct queue *q, uint32_t count, struct requeue *how)
 {
     struct message *next = leased_first(q);
     while (count > 0) {
@@ -189,44 +186,45 @@ expire_volatile(struct broker *b,
         next = leased_next(m);
         if (m->fields.durability > 0)
             continue;
-        message_return(b->state, m, how);
+        message_requeue(b->state, m, how);
         count--;
     }
 }
 
 static void
-expire_durable(struct broker *b, struct queue *q, uint32_t count, struct returning *how)
+expire_durable(struct broker *b, struct queue *q, uint32_t count, struct requeue *how)
 {
     struct record record;
     record.type = RECORD_LEASES_OVER;
     record.queue = q->number;
     record.over = (struct record_leases_over){count, how->order, how->dead_order};
     queue_end_leases(b->state, q, count, how);
-    batch_add(b, part_of(q), &record);
+    batch_add(b, leader_queue_of(q), &record);
 }
 
 void
-leases_expire(struct broker *b, struct part *part)
+leases_expire(struct broker *b, struct leader_queue *lq)
 {
-    struct queue *q = part->queue;
+    struct queue *q = lq->queue;
     uint32_t durable = 0;
     uint32_t volatile_ones = 0;
     const struct message *m = leased_first(q);
     for (; m != NULL && m->until_ms <= b->clock.time_ms; m = leased_next(m)) {
-        if (b->leases_ended == TURN_LEASES)
+        if (b->leases_ended == TICK_LEASES_MAX)
             break;
         b->leases_ended++;
         durable += m->fields.durability > 0;
         volatile_ones += m->fields.durability == 0;
     }
     if (durable + volatile_ones > 0) {
-        uint64_t stamp_ms = durable > 0 ? batch_begin_now(b, false) : b->clock.time_ms;
-        struct returning how = returns_begin(b, q, stamp_ms);
+        uint64_t timestamp_ms =
+            durable > 0 ? batch_begin_now(b, false) : b->clock.time_ms;
+        struct requeue how = requeue_begin(b, q, timestamp_ms);
         if (durable > 0)
             expire_durable(b, q, durable, &how);
         expire_volatile(b, q, volatile_ones, &how);
-        returns_end(q, &how);
-        q->totals.returned += durable + volatile_ones;
+        requeue_end(q, &how);
+        q->totals.requeued += durable + volatile_ones;
     }
-    leases_schedule(b, part);
+    leases_schedule(b, lq);
 }

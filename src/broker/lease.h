@@ -6,7 +6,7 @@
 #include "queue/state.h"
 
 struct broker;
-struct part;
+struct leader_queue;
 
 /* The next one of a queue, which waits, is held for so long. Gives what that rests on. */
 uint64_t lease_begin(struct broker *b, struct message *m, uint64_t secs);
@@ -15,22 +15,22 @@ uint64_t lease_begin(struct broker *b, struct message *m, uint64_t secs);
 uint64_t
 lease_extend(struct broker *b, struct message *m, uint64_t secs, bool is_renewed);
 /* Leases that are over end, a turn's share. The caller dispatches. */
-void leases_expire(struct broker *b, struct part *part);
+void leases_expire(struct broker *b, struct leader_queue *lq);
 /* Sets the timer of the one that ends first. */
-void leases_schedule(struct broker *b, struct part *part);
+void leases_schedule(struct broker *b, struct leader_queue *lq);
 
-/* For messages of a queue that come back at stamp_ms. Those that wait then are counted
+/* For messages of a queue that come back at timestamp_ms. Those that wait then are counted
  * as delayed, if they are, and their queues dispatch in the next turn at the latest. */
-struct returning
-returns_begin(struct broker *b, const struct queue *q, uint64_t stamp_ms);
+struct requeue
+requeue_begin(struct broker *b, const struct queue *q, uint64_t timestamp_ms);
 /* Adds them up. */
-void returns_end(struct queue *q, const struct returning *how);
+void requeue_end(struct queue *q, const struct requeue *how);
 /* One that is held and was sent to nobody: it does not count as given. */
-void return_unseen(struct broker *b, struct message *m, uint64_t order);
+void requeue_unseen(struct broker *b, struct message *m, uint64_t order);
 /* The same, but it waits where it waited before. Gives what that rests on. */
-uint64_t return_to_place(struct broker *b, struct message *m);
+uint64_t requeue_in_place(struct broker *b, struct message *m);
 /* Its holder gives it back: it waits last in the line, from ready_ms on (0: after the
  * queue's retry delay). Gives the same. m may be gone then. The caller dispatches. */
-uint64_t return_released(struct broker *b, struct message *m, uint64_t ready_ms);
+uint64_t requeue_released(struct broker *b, struct message *m, uint64_t ready_ms);
 
 #endif

@@ -23,10 +23,10 @@ create(struct broker *b, struct slice name)
     uint64_t batch;
     if (b->state->queue_count >= LIMIT_AUTO_QUEUES)
         return FAILURE_QUEUES;
-    if (b->is_memory_short)
+    if (b->has_memory_pressure)
         return FAILURE_NO_MEMORY;
     memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
-    spec.settings[SETTING_ON_REJECT] = FATE_DISCARDED;
+    spec.settings[SETTING_ON_REJECT] = POLICY_DISCARD;
     if (spec.settings[SETTING_MAX_DELIVERIES] == 0)
         spec.settings[SETTING_MAX_DELIVERIES] = AUTO_DELIVERIES;
     if (spec.settings[SETTING_DELETE_UNUSED_SECS] == 0)
@@ -36,17 +36,17 @@ create(struct broker *b, struct slice name)
         return 0;
     if (status == ST_RANGE)
         return FAILURE_QUEUES;
-    return status == ST_FULL ? FAILURE_NO_ROOM : FAILURE_NAME;
+    return status == ST_FULL ? FAILURE_NO_DISK_SPACE : FAILURE_NAME;
 }
 
 /* 0, or why the link is refused. */
 static unsigned
-find_part(struct broker *b, const struct link_fields *link, struct part **ret_part)
+find_lq(struct broker *b, const struct link_fields *link, struct leader_queue **ret_lq)
 {
     struct slice name = slice_of(link->name, link->name_size);
     const struct queue *found = state_queue_by_name(b->state, name);
     if (access_denies(b->state, found, &link->verdict))
-        return FAILURE_DLQ_RIGHT;
+        return FAILURE_DLQ_PERMISSION;
     if (link->is_topic != (found != NULL && found->topic != NULL))
         return link->is_topic ? FAILURE_NO_TOPIC : FAILURE_TOPIC_ADDRESS;
     if (found == NULL) {
@@ -57,61 +57,59 @@ find_part(struct broker *b, const struct link_fields *link, struct part **ret_pa
             return code;
     }
     const struct queue *q = state_queue_by_name(b->state, name);
-    if (part_of(q)->tasks >= q->settings[SETTING_MAX_TASKS])
-        return FAILURE_TASKS;
+    if (leader_queue_of(q)->tasks >= q->settings[SETTING_MAX_TASKS])
+        return FAILURE_MAX_TASKS;
     /* A connection has thousands of links, and they may name any queue. */
-    if (b->links >= LIMIT_LINKS ||
-        b->links >= b->messages_most / LIMIT_LINK_SHARE_BYTES)
+    if (b->links >= LIMIT_LINKS || b->links >= b->messages_max / LIMIT_LINK_SHARE_BYTES)
         return FAILURE_NO_MEMORY;
-    *ret_part = part_of(q);
+    *ret_lq = leader_queue_of(q);
     return 0;
 }
 
 void
 link_attach(struct broker *b, struct request *login)
 {
-    struct part *part = NULL;
-    unsigned code = find_part(b, &login->login->link, &part);
-    if (code == 0 && login->login->role == ROLE_SUBSCRIBER &&
-        part->queue->topic != NULL)
+    struct leader_queue *lq = NULL;
+    unsigned code = find_lq(b, &login->login->link, &lq);
+    if (code == 0 && login->login->role == ROLE_SUBSCRIBER && lq->queue->topic != NULL)
         code = FAILURE_IS_TOPIC;
     if (code != 0) {
-        reply_refuse(b, NULL, login, code, batch_read_tag(b));
+        reply_refuse(b, NULL, login, code, batch_required_for_read(b));
         return;
     }
-    struct client *c = client_log_in(b, part, login);
+    struct client *c = client_log_in(b, lq, login);
     if (c->role == ROLE_SUBSCRIBER) {
-        session_begin(b, c, (uint32_t)session_most_capacity(part->queue));
-        c->seat->is_taking = login->login->link.is_taking;
-        c->seat->turn = ++part->turns;
-        login->reply.id = c->seat->session->id;
+        session_begin(b, c, (uint32_t)session_max_capacity(lq->queue));
+        c->consumer->is_presettled = login->login->link.is_presettled;
+        c->consumer->round_robin_seq = ++lq->round_robin_seq;
+        login->reply.id = c->consumer->session->id;
     }
-    login->reply.number = part->queue->settings[SETTING_MAX_MESSAGE_BYTES];
-    reply_ok(b, c, login, REPLY_STATUS, batch_read_tag(b));
+    login->reply.number = lq->queue->settings[SETTING_MAX_MESSAGE_BYTES];
+    reply_ok(b, c, login, REPLY_STATUS, batch_required_for_read(b));
 }
 
 /* Credit is in no record: the next leader is told it by the gateway. */
 void
 link_credit(struct broker *b, struct client *c, struct request *r)
 {
-    struct seat *seat = c->seat;
-    seat->credit = r->credit;
-    if (list_is_linked(&seat->in_draining))
-        list_remove(&seat->in_draining);
-    if (seat->credit.drain != 0)
-        list_push_back(&c->part->draining, &seat->in_draining);
-    reply_ok(b, c, r, REPLY_STATUS, TAG_NONE);
-    seat_update(b, seat);
-    dispatch(b, c->part);
+    struct consumer *consumer = c->consumer;
+    consumer->credit = r->credit;
+    if (list_is_linked(&consumer->in_draining))
+        list_remove(&consumer->in_draining);
+    if (consumer->credit.drain != 0)
+        list_push_back(&c->lq->draining, &consumer->in_draining);
+    reply_ok(b, c, r, REPLY_STATUS, BATCH_NONE);
+    consumer_update(b, consumer);
+    dispatch(b, c->lq);
 }
 
 void
 link_detach(struct broker *b, struct client *c)
 {
-    struct list_node *head = &c->seat->session->held.head;
-    for (struct list_node *node = head->prev; node != head; node = node->prev) {
-        struct message *m = CONTAINER_OF(node, struct message, in_held);
-        if (m->sent_mark <= c->frames_sent)
+    struct list_node *header = &c->consumer->session->unacked.head;
+    for (struct list_node *node = header->prev; node != header; node = node->prev) {
+        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if (m->sent_seq <= c->frames_sent)
             break;
         m->is_unseen = true;
     }

@@ -19,12 +19,12 @@
 void
 login_handle(struct broker *b, struct request *r)
 {
-    struct client *known = client_find(b, r->parcel.origin, r->parcel.conn);
+    struct client *known = client_find(b, r->rpc.origin, r->rpc.conn);
     const struct queue *q = state_queue(b->state, r->login->queue);
     if (known != NULL) {
         /* A second login; the network thread never lets one through. */
-        effect_close(b, known, TAG_NONE);
-        parcel_free(&r->parcel);
+        outbox_close(b, known, BATCH_NONE);
+        rpc_free(&r->rpc);
         return;
     }
     if (r->login->link.name_size > 0) {
@@ -33,16 +33,16 @@ login_handle(struct broker *b, struct request *r)
     }
     if (r->code != 0 && r->code <= FAILURE_QUEUE_TYPE) {
         r->ends = true;
-        reply_refuse(b, NULL, r, r->code, TAG_NONE);
+        reply_refuse(b, NULL, r, r->code, BATCH_NONE);
         return;
     }
-    if (q == NULL || parcel_connection(r->parcel.conn) != r->parcel.conn) {
-        effect_close_unknown(b, &r->parcel, TAG_NONE);
-        parcel_free(&r->parcel);
+    if (q == NULL || rpc_connection(r->rpc.conn) != r->rpc.conn) {
+        outbox_close_unknown(b, &r->rpc, BATCH_NONE);
+        rpc_free(&r->rpc);
         return;
     }
-    struct client *c = client_log_in(b, part_of(q), r);
-    if (rights_take_key(b, c, r->login))
+    struct client *c = client_log_in(b, leader_queue_of(q), r);
+    if (authz_check_key(b, c, r->login))
         broker_verified(b, client_verify_number(c), true);
 }
 
@@ -51,7 +51,7 @@ static void
 refuse(struct broker *b, struct client *c, struct request *r, unsigned code)
 {
     r->ends = true;
-    reply_refuse(b, NULL, r, code, batch_read_tag(b));
+    reply_refuse(b, NULL, r, code, batch_required_for_read(b));
     client_free(b, c);
 }
 
@@ -63,9 +63,9 @@ check_session(struct broker *b, struct client *c, const struct login_fields *log
         return 0;
     if (!login->has_session_id)
         return FAILURE_SESSION;
-    if (session_find_saved(b, c->part, &login->session) != NULL)
+    if (session_find_saved(b, c->lq, &login->session) != NULL)
         return 0;
-    session_doubt(b, c->part, &login->session);
+    session_probe(b, c->lq, &login->session);
     return FAILURE_SESSION;
 }
 
@@ -74,10 +74,10 @@ static unsigned
 check(struct broker *b, struct client *c, const struct request *r)
 {
     const struct login_fields *login = r->login;
-    uint64_t most = session_most_capacity(c->part->queue);
+    uint64_t max = session_max_capacity(c->lq->queue);
     if (c->role == ROLE_ADMIN && c->type == QUEUE_COPY)
         return FAILURE_ADMIN_COPY;
-    if (!rights_allow(b, c, ADMIN_GETLIVESTATS))
+    if (!authz_allow(b, c, ADMIN_GETLIVESTATS))
         return FAILURE_DENIED;
     unsigned code = check_session(b, c, login);
     if (code != 0)
@@ -85,14 +85,14 @@ check(struct broker *b, struct client *c, const struct request *r)
     if (r->code != 0)
         return r->code;
     if (c->role == ROLE_SUBSCRIBER && c->type == QUEUE_DISTRIBUTE) {
-        if (login->has_capacity ? login->capacity < 1 || login->capacity > most
+        if (login->has_capacity ? login->capacity < 1 || login->capacity > max
                                 : !login->has_session)
             return FAILURE_CAPACITY;
-        if (c->part->queue->topic != NULL)
+        if (c->lq->queue->topic != NULL)
             return FAILURE_IS_TOPIC;
     }
     if (c->role == ROLE_PUBLISHER && login->publish.body != NULL)
-        return publish_check(b, c->part, c->type, &login->publish);
+        return publish_check(b, c->lq, c->type, &login->publish);
     return 0;
 }
 
@@ -102,32 +102,34 @@ open_subscriber(struct broker *b, struct client *c, struct request *r)
     const struct login_fields *login = r->login;
     uint32_t capacity = login->has_capacity ? login->capacity : 0;
     if (login->has_session)
-        session_continue(b, c, session_find_saved(b, c->part, &login->session),
-                         capacity, login->replay);
+        session_continue(b, c, session_find_saved(b, c->lq, &login->session), capacity,
+                         login->replay);
     else
         session_begin(b, c, capacity);
-    r->reply.id = c->seat->session->id;
+    r->reply.id = c->consumer->session->id;
     reply_ok(b, c, r, REPLY_SESSION, batch_open_number(b));
-    seat_update(b, c->seat);
-    dispatch(b, c->part);
+    consumer_update(b, c->consumer);
+    dispatch(b, c->lq);
 }
 
 static void
 open_client(struct broker *b, struct client *c, struct request *r)
 {
-    struct deciding outer = receipts_begin(b, &r->parcel, false);
+    struct deciding outer = reply_log_begin(b, &r->rpc, false);
     client_open(c);
     if (c->key_login == NULL)
-        r->login->ticket.login_mark = rights_mark(&c->part->queue->logins[c->role]);
+        r->login->login_token.login_fingerprint =
+            authz_login_fingerprint(&c->lq->queue->logins[c->role]);
     if (c->role == ROLE_SUBSCRIBER && c->type == QUEUE_DISTRIBUTE) {
         open_subscriber(b, c, r);
     } else if (c->role == ROLE_PUBLISHER && r->login->publish.body != NULL) {
-        c->last_tag = batch_read_tag(b); /* the login rests on the state too */
+        c->last_required_batch =
+            batch_required_for_read(b); /* the login rests on the state too */
         publish_accept(b, c, r, &r->login->publish);
     } else {
-        reply_ok(b, c, r, REPLY_STATUS, batch_read_tag(b));
+        reply_ok(b, c, r, REPLY_STATUS, batch_required_for_read(b));
     }
-    receipts_end(b, outer);
+    reply_log_end(b, outer);
 }
 
 /* The login of a connection whose password was waited for, now the caller's; NULL when
@@ -157,19 +159,19 @@ broker_not_verified(struct broker *b, uint64_t conn)
 }
 
 void
-broker_verified(struct broker *b, uint64_t conn, bool is_good)
+broker_verified(struct broker *b, uint64_t conn, bool is_valid)
 {
     struct client *c = NULL;
     struct request *r = take_login(b, conn, &c);
     if (r == NULL)
         return;
-    if (!is_good) {
+    if (!is_valid) {
         refuse(b, c, r, FAILURE_LOGIN);
         return;
     }
-    if (c->part->tasks >= c->part->queue->settings[SETTING_MAX_TASKS]) {
-        effect_close(b, c, batch_read_tag(b));
-        parcel_free(&r->parcel);
+    if (c->lq->tasks >= c->lq->queue->settings[SETTING_MAX_TASKS]) {
+        outbox_close(b, c, batch_required_for_read(b));
+        rpc_free(&r->rpc);
         client_free(b, c);
         return;
     }

@@ -10,32 +10,37 @@
 
 #define BY_LEASE "lease" /* why a message is held that no session has */
 
-_Static_assert(STORY_MOST == TRAIL_MOST + 2, "a story has room for a whole trail");
+_Static_assert(HISTORY_REPORT_MAX == MSG_HISTORY_MAX + 2,
+               "a story has room for a whole trail");
 
 static void
-add(struct message_story *story,
+add(struct history_report *history_report,
     uint64_t at_ms,
     uint64_t session,
     const char *name,
     const char *reason)
 {
-    assert(story->count < STORY_MOST);
-    story->events[story->count++] = (struct story_event){at_ms, session, name, reason};
+    assert(history_report->count < HISTORY_REPORT_MAX);
+    history_report->events[history_report->count++] =
+        (struct history_report_event){at_ms, session, name, reason};
 }
 
 static const char *
 place_name(const struct message *m, uint64_t now_ms)
 {
     static const char *const names[] = {
-        [PLACE_NONE] = "gone", [PLACE_WAITING] = "waiting", [PLACE_HELD] = "held",
-        [PLACE_DEAD] = "dead", [PLACE_LEASED] = "held",
+        [MESSAGE_NONE] = "gone",    [MESSAGE_WAITING] = "waiting",
+        [MESSAGE_UNACKED] = "held", [MESSAGE_DEAD] = "dead",
+        [MESSAGE_LEASED] = "held",
     };
-    bool is_delayed = m->place == PLACE_WAITING && m->ready_ms > now_ms;
-    return is_delayed ? "delayed" : names[m->place];
+    bool is_delayed = m->state == MESSAGE_WAITING && m->ready_ms > now_ms;
+    return is_delayed ? "delayed" : names[m->state];
 }
 
 const struct message *
-story_find(const struct state *s, const struct queue *q, const struct uuid *id)
+message_history_find(const struct state *s,
+                     const struct queue *q,
+                     const struct uuid *id)
 {
     const struct message *m = queue_message(q, id);
     return m != NULL ? m : dead_letters_find(s, q, id);
@@ -44,67 +49,72 @@ story_find(const struct state *s, const struct queue *q, const struct uuid *id)
 static const char *
 dead_reason(const struct message *m)
 {
-    return trail_reason(trail_of_death(m->dead_reason));
+    return msg_history_reason(msg_history_kind_of_reason(m->dead_reason));
 }
 
-struct death
-story_death(const struct message *m)
+struct dead_letter_info
+message_dead_letter_info(const struct message *m)
 {
     uint64_t at_ms = 0;
-    bool is_dead = m->given.origin != 0 && m->fields.envelope_size > 0;
-    uint8_t reason = is_dead ? trail_death(m, &at_ms) : 0;
+    bool is_dead = m->delivery.source_queue != 0 && m->fields.envelope_size > 0;
+    uint8_t reason = is_dead ? msg_history_dead_reason(m, &at_ms) : 0;
     if (reason == 0)
-        return (struct death){.reason = NULL};
-    return (struct death){trail_reason(trail_of_death(reason)), at_ms,
-                          m->given.deliveries_before};
+        return (struct dead_letter_info){.reason = NULL};
+    return (struct dead_letter_info){
+        msg_history_reason(msg_history_kind_of_reason(reason)), at_ms,
+        m->delivery.deliveries_before};
 }
 
 /* Adds the current state if the history lacks it. The first delivery is never recorded,
  * and a message of durability 0 has no history. */
 static void
-add_present(struct message_story *story, const struct message *m)
+add_present(struct history_report *history_report, const struct message *m)
 {
-    const struct trail *trail = m->trail;
-    uint8_t newest = trail == NULL ? 0 : trail->events[trail->count - 1].kind;
-    if (m->place == PLACE_HELD && newest != TRAIL_HELD)
-        add(story, 0, m->holder->number, trail_name(TRAIL_HELD), "");
-    if (m->place == PLACE_LEASED && newest != TRAIL_HELD)
-        add(story, m->deliveries == 1 ? m->given.first_ms : 0, 0,
-            trail_name(TRAIL_HELD), BY_LEASE);
-    if (m->place == PLACE_DEAD && trail == NULL)
-        add(story, m->dead_ms, 0, trail_name(TRAIL_NACKED), dead_reason(m));
+    const struct msg_history *msg_history = m->history;
+    uint8_t newest =
+        msg_history == NULL ? 0 : msg_history->events[msg_history->count - 1].kind;
+    if (m->state == MESSAGE_UNACKED && newest != MSG_HISTORY_DELIVERED)
+        add(history_report, 0, m->consumer->number,
+            msg_history_name(MSG_HISTORY_DELIVERED), "");
+    if (m->state == MESSAGE_LEASED && newest != MSG_HISTORY_DELIVERED)
+        add(history_report, m->deliveries == 1 ? m->delivery.first_ms : 0, 0,
+            msg_history_name(MSG_HISTORY_DELIVERED), BY_LEASE);
+    if (m->state == MESSAGE_DEAD && msg_history == NULL)
+        add(history_report, m->dead_ms, 0, msg_history_name(MSG_HISTORY_NACKED),
+            dead_reason(m));
 }
 
 void
-message_story(const struct queue *q,
-              const struct message *m,
-              uint64_t now_ms,
-              struct message_story *ret_story)
+message_history_report(const struct queue *q,
+                       const struct message *m,
+                       uint64_t now_ms,
+                       struct history_report *ret_history_report)
 {
-    const struct trail *trail = m->trail;
-    *ret_story = (struct message_story){
+    const struct msg_history *msg_history = m->history;
+    *ret_history_report = (struct history_report){
         .id = m->id,
-        .place = m->queue != q ? "dead" : place_name(m, now_ms),
-        .lease_until_ms = m->place == PLACE_LEASED ? m->until_ms : 0,
+        .state = m->queue != q ? "dead" : place_name(m, now_ms),
+        .lease_until_ms = m->state == MESSAGE_LEASED ? m->until_ms : 0,
         .deliveries = m->deliveries,
-        .dropped = trail == NULL ? 0 : trail->dropped,
+        .dropped = msg_history == NULL ? 0 : msg_history->dropped,
     };
-    if (trail != NULL && trail->text != NULL) {
-        ret_story->text_size = trail->text->size;
-        memcpy(ret_story->text, trail->text->data, trail->text->size);
+    if (msg_history != NULL && msg_history->text != NULL) {
+        ret_history_report->text_size = msg_history->text->size;
+        memcpy(ret_history_report->text, msg_history->text->data,
+               msg_history->text->size);
     }
-    add(ret_story, m->fields.received_ms, 0, "received", "");
-    for (uint8_t i = 0; trail != NULL && i < trail->count; i++) {
-        const struct trail_event *e = &trail->events[i];
-        bool is_lease = e->kind == TRAIL_HELD && e->session == 0;
-        add(ret_story, e->at_ms, e->session, trail_name(e->kind),
-            is_lease ? BY_LEASE : trail_reason(e->kind));
+    add(ret_history_report, m->fields.received_ms, 0, "received", "");
+    for (uint8_t i = 0; msg_history != NULL && i < msg_history->count; i++) {
+        const struct msg_history_event *e = &msg_history->events[i];
+        bool is_lease = e->kind == MSG_HISTORY_DELIVERED && e->session == 0;
+        add(ret_history_report, e->at_ms, e->session, msg_history_name(e->kind),
+            is_lease ? BY_LEASE : msg_history_reason(e->kind));
     }
-    add_present(ret_story, m);
+    add_present(ret_history_report, m);
 }
 
 void
-story_put_event(struct json_writer *w, const struct story_event *e)
+message_history_put_event(struct json_writer *w, const struct history_report_event *e)
 {
     json_object_begin(w, NULL);
     if (e->at_ms != 0)

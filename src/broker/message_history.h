@@ -7,16 +7,18 @@
 #include "rpc/message_history.h"
 
 /* A message of q, or one of its dead letters; NULL: there is none. */
-const struct message *
-story_find(const struct state *s, const struct queue *q, const struct uuid *id);
+const struct message *message_history_find(const struct state *s,
+                                           const struct queue *q,
+                                           const struct uuid *id);
 /* Of such a message, at cluster time now_ms. */
-void message_story(const struct queue *q,
-                   const struct message *m,
-                   uint64_t now_ms,
-                   struct message_story *ret_story);
+void message_history_report(const struct queue *q,
+                            const struct message *m,
+                            uint64_t now_ms,
+                            struct history_report *ret_history_report);
 /* As an element of an array. */
-void story_put_event(struct json_writer *w, const struct story_event *e);
+void message_history_put_event(struct json_writer *w,
+                               const struct history_report_event *e);
 /* All zero unless it is a message of a topic that waits or is held as a dead letter. */
-struct death story_death(const struct message *m);
+struct dead_letter_info message_dead_letter_info(const struct message *m);
 
 #endif

@@ -58,9 +58,9 @@ check_name(struct slice name)
 uint64_t
 operate_decide(struct broker *b, const struct record *record)
 {
-    uint64_t stamp_ms = batch_begin(b, true);
+    uint64_t timestamp_ms = batch_begin(b, true);
     audit_record(b, record);
-    state_apply_record(b->state, record, stamp_ms);
+    state_apply_record(b->state, record, timestamp_ms);
     batch_add(b, NULL, record);
     batch_set_config(b);
     return batch_open_number(b);
@@ -137,7 +137,7 @@ operate_create_queue(struct broker *b, const struct queue_spec *spec)
     init_create_record(s, spec, &record);
     batch_begin_now(b, true); /* created_ms is the stamp */
     operate_decide(b, &record);
-    return part_new(b, state_queue(s, record.queue))->queue;
+    return leader_queue_new(b, state_queue(s, record.queue))->queue;
 }
 
 enum status
@@ -157,20 +157,20 @@ broker_create_queue(struct broker *b,
 static void
 delete_queue(struct broker *b, struct queue *q)
 {
-    struct part *part = part_of(q);
+    struct leader_queue *lq = leader_queue_of(q);
     struct record record;
     record.type = RECORD_QUEUE_DELETE;
     record.queue = q->number;
     uint64_t number = batch_open_number(b);
-    polls_refuse(b, part, FAILURE_NO_QUEUE);
-    purge_refuse(b, part, FAILURE_NO_QUEUE);
-    LIST_FOREACH_SAFE (node, &part->clients) {
-        struct client *c = CONTAINER_OF(node, struct client, in_part);
-        effect_close(b, c, number);
-        c->seat = NULL;
+    polls_refuse(b, lq, FAILURE_NO_QUEUE);
+    purge_refuse(b, lq, FAILURE_NO_QUEUE);
+    LIST_FOREACH_SAFE (node, &lq->clients) {
+        struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
+        outbox_close(b, c, number);
+        c->consumer = NULL;
         client_free(b, c);
     }
-    part_free(b, part);
+    leader_queue_free(b, lq);
     operate_decide(b, &record);
     assert(batch_open_number(b) == number);
 }
@@ -179,7 +179,7 @@ enum status
 broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch)
 {
     struct queue *q = NULL;
-    enum status st = part_led_queue(b, name, &q);
+    enum status st = leader_queue_find(b, name, &q);
     if (st != ST_OK)
         return st;
     if (subscription_of_dlq(b->state, q) != NULL ||
@@ -187,9 +187,10 @@ broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch)
         return ST_CONFLICT;
     struct queue *dlq = dead_letters_queue(b->state, q);
     batch_pin(b);
-    runners_cancel(b, part_of(q)); /* so that each run has its end in the audit log */
+    task_runners_cancel(
+        b, leader_queue_of(q)); /* so that each run has its end in the audit log */
     if (dlq != NULL)
-        runners_cancel(b, part_of(dlq));
+        task_runners_cancel(b, leader_queue_of(dlq));
     delete_queue(b, q);
     if (dlq != NULL)
         delete_queue(b, dlq);
@@ -205,7 +206,7 @@ broker_set_login(struct broker *b,
                  uint64_t *ret_batch)
 {
     struct queue *q = NULL;
-    enum status st = part_led_queue(b, name, &q);
+    enum status st = leader_queue_find(b, name, &q);
     if (st != ST_OK)
         return st;
     struct record record;
@@ -250,7 +251,7 @@ broker_set_settings(struct broker *b,
                     uint64_t *ret_batch)
 {
     struct queue *q = NULL;
-    enum status st = part_led_queue(b, name, &q);
+    enum status st = leader_queue_find(b, name, &q);
     if (st != ST_OK)
         return st;
     struct record record = {
@@ -259,14 +260,14 @@ broker_set_settings(struct broker *b,
         return ST_CORRUPT;
     for (uint32_t i = 0; i < set->count; i++) {
         const struct setting_info *info = setting_info(set->items[i].id);
-        if (set->items[i].value < info->least || set->items[i].value > info->most)
+        if (set->items[i].value < info->min || set->items[i].value > info->max)
             return ST_RANGE;
         if (set->items[i].id == SETTING_KEY_MODE && q->counts.messages > 0 &&
             set->items[i].value != q->settings[SETTING_KEY_MODE])
             return ST_EXISTS;
-        if (set->items[i].id == SETTING_DEAD_LETTERS_TO &&
+        if (set->items[i].id == SETTING_DEAD_LETTER_QUEUE &&
             (q->subscription != NULL || subscription_of_dlq(b->state, q) != NULL) &&
-            set->items[i].value != q->settings[SETTING_DEAD_LETTERS_TO])
+            set->items[i].value != q->settings[SETTING_DEAD_LETTER_QUEUE])
             return ST_CONFLICT;
     }
     batch_pin(b);
@@ -275,30 +276,30 @@ broker_set_settings(struct broker *b,
         if (set->items[i].id == SETTING_DLQ_RETENTION_SECS)
             pass_on_retention(b, q);
     batch_unpin(b);
-    admin_settings_changed(b, part_of(q));
-    dispatch(b, part_of(q)); /* a greater key-limit frees messages */
+    admin_settings_changed(b, leader_queue_of(q));
+    dispatch(b, leader_queue_of(q)); /* a greater key-limit frees messages */
     return ST_OK;
 }
 
 enum status
-broker_ask(struct broker *b, struct slice name, struct request *r)
+broker_admin_request(struct broker *b, struct slice name, struct request *r)
 {
     struct queue *q = NULL;
-    enum status st = part_led_queue(b, name, &q);
+    enum status st = leader_queue_find(b, name, &q);
     if (st != ST_OK) {
-        parcel_free(&r->parcel);
+        rpc_free(&r->rpc);
         return st;
     }
     /* Only a subscription to live statistics would outlive this call. */
     struct client nobody = {
-        .id = r->parcel.conn,
-        .part = part_of(q),
+        .id = r->rpc.conn,
+        .lq = leader_queue_of(q),
         .phase = CLIENT_OPEN,
         .type = QUEUE_DISTRIBUTE,
         .role = ROLE_ADMIN,
     };
-    if (r->parcel.kind != PARCEL_ADMIN) {
-        reply_refuse(b, &nobody, r, r->code, TAG_NONE);
+    if (r->rpc.kind != RPC_ADMIN) {
+        reply_refuse(b, &nobody, r, r->code, BATCH_NONE);
         return ST_OK;
     }
     r->admin->has_subscribe = false;
@@ -315,18 +316,18 @@ broker_end_session(struct broker *b,
                    uint64_t *ret_batch)
 {
     struct queue *q = NULL;
-    enum status st = part_led_queue(b, name, &q);
+    enum status st = leader_queue_find(b, name, &q);
     struct session *x = st == ST_OK ? queue_session_by_number(q, number) : NULL;
     if (x == NULL)
         return st == ST_OK ? ST_NOTFOUND : st;
-    struct client *c = seat_of(x)->client;
-    session_finish(b, seat_of(x));
+    struct client *c = consumer_of(x)->client;
+    session_finish(b, consumer_of(x));
     *ret_batch = batch_open_number(b);
     if (c != NULL) {
-        effect_close(b, c, *ret_batch);
+        outbox_close(b, c, *ret_batch);
         client_free(b, c);
     }
-    dispatch(b, part_of(q));
+    dispatch(b, leader_queue_of(q));
     return ST_OK;
 }
 
@@ -338,16 +339,16 @@ broker_close_role(struct broker *b,
 {
     struct queue *q = NULL;
     uint32_t count = 0;
-    if (part_led_queue(b, name, &q) != ST_OK)
+    if (leader_queue_find(b, name, &q) != ST_OK)
         return 0;
-    LIST_FOREACH (node, &part_of(q)->clients) {
-        struct client *c = CONTAINER_OF(node, struct client, in_part);
+    LIST_FOREACH (node, &leader_queue_of(q)->clients) {
+        struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
         if (c->role != role || c->phase != CLIENT_OPEN || c->is_link)
             continue;
-        effect_close(b, c, batch);
+        outbox_close(b, c, batch);
         c->phase = CLIENT_ENDING;
-        if (c->seat != NULL)
-            seat_update(b, c->seat); /* it gets nothing more */
+        if (c->consumer != NULL)
+            consumer_update(b, c->consumer); /* it gets nothing more */
         count++;
     }
     return count;
@@ -356,16 +357,16 @@ broker_close_role(struct broker *b,
 bool
 broker_session_is_live(const struct session *x)
 {
-    return x->leader != NULL && seat_of(x)->client != NULL;
+    return x->leader != NULL && consumer_of(x)->client != NULL;
 }
 
 uint64_t
 broker_logged_in(const struct queue *q, enum login_role role)
 {
-    const struct part *part = part_of(q);
-    return part == NULL ? 0
-                        : part->logged_in[QUEUE_DISTRIBUTE][role] +
-                              part->logged_in[QUEUE_COPY][role];
+    const struct leader_queue *lq = leader_queue_of(q);
+    return lq == NULL ? 0
+                      : lq->logged_in[QUEUE_DISTRIBUTE][role] +
+                            lq->logged_in[QUEUE_COPY][role];
 }
 
 enum status
@@ -375,25 +376,25 @@ broker_redrive(struct broker *b,
                uint64_t *ret_batch)
 {
     struct queue *q = NULL;
-    enum status st = part_led_queue(b, name, &q);
+    enum status st = leader_queue_find(b, name, &q);
     if (st != ST_OK)
         return st;
     struct message *m = queue_message(q, id);
-    if (m == NULL || m->place != PLACE_DEAD)
+    if (m == NULL || m->state != MESSAGE_DEAD)
         return ST_NOTFOUND;
     if (m->is_damaged)
         return ST_CORRUPT;
     if (b->is_full)
         return ST_FULL;
-    struct part *part = part_of(q);
-    uint64_t stamp_ms = batch_begin_now(b, true); /* audit events are synced */
+    struct leader_queue *lq = leader_queue_of(q);
+    uint64_t timestamp_ms = batch_begin_now(b, true); /* audit events are synced */
     struct record_message fields = {.id = m->id, .order = q->next_order};
-    message_release(b->state, m, fields.order, stamp_ms);
+    message_release(b->state, m, fields.order, timestamp_ms);
     q->totals.redriven++;
-    batch_add_message(b, part, RECORD_REDRIVE, &fields);
-    audit_sweep(b, q, &(struct record_sweep){.is_redrive = true}, false, 1);
+    batch_add_message(b, lq, RECORD_REDRIVE, &fields);
+    audit_bulk(b, q, &(struct record_bulk){.is_redrive = true}, false, 1);
     *ret_batch = batch_open_number(b);
-    delay_message_waits(b, part, m);
-    dispatch(b, part);
+    delay_message_waits(b, lq, m);
+    dispatch(b, lq);
     return ST_OK;
 }

@@ -7,14 +7,14 @@
 #include "rpc/rpc.h"
 
 struct broker;
-struct part;
+struct leader_queue;
 struct queue_spec;
 
 /* Which messages of a queue: of those past after and up to last, by id, the ones that
  * fit. All zero but places: all of them there. */
 struct bulk {
-    bool is_redrive; /* places is SWEEP_DEAD; else a purge */
-    uint8_t places;  /* queue/bulk.h */
+    bool is_redrive; /* places is BULK_STATE_DEAD; else a purge */
+    uint8_t states;  /* queue/bulk.h */
     uint8_t reasons;
     bool is_expiry; /* nobody asked for it, and the audit log does not have it */
     bool has_after;
@@ -24,8 +24,8 @@ struct bulk {
     uint64_t before_ms; /* dead ones: died before */
     struct slice key;
     const struct slice
-        *text;     /* the last reason that a holder gave (empty: none); or NULL */
-    uint32_t most; /* at most so many; 0: no limit of one's own */
+        *text;    /* the last reason that a holder gave (empty: none); or NULL */
+    uint32_t max; /* at most so many; 0: no limit of one's own */
 };
 
 struct bulk_result {
@@ -37,7 +37,7 @@ struct bulk_result {
 };
 
 /* One step, in one entry, so it happens whole or not at all: at most
- * LIMIT_SWEEP_MESSAGES are looked at. is_dry: only looks. ST_NOTLEADER, ST_NOTFOUND (no
+ * LIMIT_BULK_MESSAGES are looked at. is_dry: only looks. ST_NOTLEADER, ST_NOTFOUND (no
  * such queue), ST_FULL (no
  * room, for a redrive). A subscription's dead letters are counted and purged in its
  * NAME.dlq; only a run redrives them. */
@@ -47,17 +47,18 @@ enum status broker_bulk(struct broker *b,
                         bool is_dry,
                         struct bulk_result *ret_result) MUST_USE;
 /* The same of a part, for administrators. */
-enum status bulk_run(struct broker *b,
-                     struct part *part,
-                     const struct bulk *bulk,
-                     bool is_dry,
-                     struct bulk_result *ret_result) MUST_USE;
+enum status bulk_execute(struct broker *b,
+                         struct leader_queue *lq,
+                         const struct bulk *bulk,
+                         bool is_dry,
+                         struct bulk_result *ret_result) MUST_USE;
 
 /* What an administrator of the queue may ask (a request of ROLE_ADMIN, also a refused
  * one), without a connection: takes r, whose parcel.conn no client has, and gives it
- * back with its reply by broker_take_parcels(), unless the term ends before. Nothing is
+ * back with its reply by broker_take_rpcs(), unless the term ends before. Nothing is
  * subscribed to. ST_NOTLEADER, ST_NOTFOUND: r is freed. */
-enum status broker_ask(struct broker *b, struct slice name, struct request *r) MUST_USE;
+enum status
+broker_admin_request(struct broker *b, struct slice name, struct request *r) MUST_USE;
 
 /* Applies and adds a record about queues, logins, settings or access keys; returns its
  * batch. For src/broker. */

@@ -1,4 +1,4 @@
-/* Effects: whatever leaves the broker goes through effect_post(). */
+/* Effects: whatever leaves the broker goes through outbox_post(). */
 #include "broker/outbox.h"
 
 #include "base/mem.h"
@@ -7,52 +7,60 @@
 #include <assert.h>
 
 void
-effect_post(struct broker *b, struct client *c, struct parcel *parcel, uint64_t tag)
+outbox_post(struct broker *b,
+            struct client *c,
+            struct rpc_msg *rpc,
+            uint64_t required_batch)
 {
-    assert(tag <= b->batches.open);
+    assert(required_batch <= b->batches.open);
     if (c != NULL) {
-        assert(parcel->conn == c->id);
-        parcel->origin = c->origin;
-        if (tag < c->last_tag)
-            tag = c->last_tag;
-        c->last_tag = tag;
+        assert(rpc->conn == c->id);
+        rpc->origin = c->origin;
+        if (required_batch < c->last_required_batch)
+            required_batch = c->last_required_batch;
+        c->last_required_batch = required_batch;
     }
-    if (parcel->origin != 0 && parcel_is_asked(parcel->kind))
-        receipts_note(b, c, parcel);
-    struct mail_chain *chain = &b->out;
-    if (tag >= b->batches.first)
-        chain = &batch_flight(&b->batches, tag)->effects;
-    mail_chain_add(chain, &parcel->mail);
+    if (rpc->origin != 0 && rpc_is_request(rpc->kind))
+        reply_log_add(b, c, rpc);
+    struct mail_list *chain = &b->out;
+    if (required_batch >= b->batches.first)
+        chain = &batch_slot(&b->batches, required_batch)->outbox;
+    mail_list_add(chain, &rpc->mail);
 }
 
 static void
-post_bare(struct broker *b, struct client *c, enum parcel_kind kind, uint64_t tag)
+post_bare(struct broker *b,
+          struct client *c,
+          enum rpc_kind kind,
+          uint64_t required_batch)
 {
-    struct parcel *parcel = mem_calloc(1, sizeof *parcel);
-    parcel->conn = c->id;
-    parcel->kind = kind;
-    effect_post(b, c, parcel, tag);
+    struct rpc_msg *rpc = mem_calloc(1, sizeof *rpc);
+    rpc->conn = c->id;
+    rpc->kind = kind;
+    outbox_post(b, c, rpc, required_batch);
 }
 
 void
-effect_probe(struct broker *b, struct client *c)
+outbox_probe(struct broker *b, struct client *c)
 {
-    post_bare(b, c, PARCEL_PROBE, TAG_NONE);
+    post_bare(b, c, RPC_PROBE, BATCH_NONE);
 }
 
 void
-effect_close(struct broker *b, struct client *c, uint64_t tag)
+outbox_close(struct broker *b, struct client *c, uint64_t required_batch)
 {
-    post_bare(b, c, PARCEL_CLOSE, tag);
+    post_bare(b, c, RPC_CLOSE, required_batch);
 }
 
 void
-effect_close_unknown(struct broker *b, const struct parcel *from, uint64_t tag)
+outbox_close_unknown(struct broker *b,
+                     const struct rpc_msg *from,
+                     uint64_t required_batch)
 {
-    struct parcel *parcel = mem_alloc(sizeof *parcel);
-    *parcel = (struct parcel){
-        .conn = from->conn, .kind = PARCEL_CLOSE, .origin = from->origin};
-    effect_post(b, NULL, parcel, tag);
+    struct rpc_msg *rpc = mem_alloc(sizeof *rpc);
+    *rpc =
+        (struct rpc_msg){.conn = from->conn, .kind = RPC_CLOSE, .origin = from->origin};
+    outbox_post(b, NULL, rpc, required_batch);
 }
 
 void
@@ -60,11 +68,11 @@ reply_ok(struct broker *b,
          struct client *c,
          struct request *r,
          enum reply_shape shape,
-         uint64_t tag)
+         uint64_t required_batch)
 {
     assert(r->reply.code == 0);
     r->reply.shape = shape;
-    effect_post(b, c, &r->parcel, tag);
+    outbox_post(b, c, &r->rpc, required_batch);
 }
 
 void
@@ -72,15 +80,18 @@ reply_id(struct broker *b,
          struct client *c,
          struct request *r,
          const struct uuid *id,
-         uint64_t tag)
+         uint64_t required_batch)
 {
     r->reply.id = *id;
-    reply_ok(b, c, r, REPLY_ID, tag);
+    reply_ok(b, c, r, REPLY_ID, required_batch);
 }
 
 void
-reply_refuse(
-    struct broker *b, struct client *c, struct request *r, unsigned code, uint64_t tag)
+reply_refuse(struct broker *b,
+             struct client *c,
+             struct request *r,
+             unsigned code,
+             uint64_t required_batch)
 {
     assert(code >= FAILURE_FIRST && code < FAILURE_END);
     b->refusals[code - FAILURE_FIRST]++;
@@ -90,24 +101,24 @@ reply_refuse(
         if (c != NULL)
             c->phase = CLIENT_ENDING;
     }
-    effect_post(b, c, &r->parcel, tag);
+    outbox_post(b, c, &r->rpc, required_batch);
 }
 
 void
-broker_hold(struct broker *b, bool is_held)
+broker_pause_output(struct broker *b, bool is_in_flight)
 {
-    b->is_held = is_held;
+    b->is_output_paused = is_in_flight;
 }
 
 void
-broker_take_parcels(struct broker *b, struct mail_chain *out)
+broker_take_rpcs(struct broker *b, struct mail_list *out)
 {
-    if (!b->is_held)
-        parcel_chain_move(out, &b->out);
+    if (!b->is_output_paused)
+        rpc_list_move(out, &b->out);
 }
 
 void
-broker_take_unsaid(struct broker *b, struct mail_chain *out)
+broker_take_unsent(struct broker *b, struct mail_list *out)
 {
-    parcel_chain_move(out, &b->out);
+    rpc_list_move(out, &b->out);
 }

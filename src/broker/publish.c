@@ -31,7 +31,7 @@ static bool
 is_sound(const struct publish_fields *publish)
 {
     const struct message_fields *f = &publish->fields;
-    return message_fields_are_good(f) &&
+    return message_fields_are_valid(f) &&
            (publish->dedup_size == 0 || f->durability > 0) &&
            publish->body->size >= (uint64_t)f->key_size + f->attributes_size;
 }
@@ -58,14 +58,14 @@ publish_fits_entry(const struct queue *q, unsigned count, uint64_t total_bytes)
 
 unsigned
 publish_check(const struct broker *b,
-              const struct part *part,
+              const struct leader_queue *lq,
               enum queue_type type,
               const struct publish_fields *publish)
 {
     assert(publish->body != NULL);
-    const struct queue *q = part->queue;
+    const struct queue *q = lq->queue;
     if (type == QUEUE_COPY)
-        return b->is_memory_short ? FAILURE_NO_MEMORY : 0;
+        return b->has_memory_pressure ? FAILURE_NO_MEMORY : 0;
     if (find_first(b, q, publish) != NULL)
         return 0; /* it needs no room */
     if (!publish_fits_entry(q, 1, publish->body->size))
@@ -73,26 +73,28 @@ publish_check(const struct broker *b,
     if (q->counts.messages >= q->settings[SETTING_MAX_MESSAGES])
         return FAILURE_QUEUE_FULL;
     uint64_t cost = (uint64_t)publish->body->size + MESSAGE_COST_BYTES;
-    if (q->counts.memory_bytes + part->taken_bytes + cost >
+    if (q->counts.memory_bytes + lq->presettled_bytes + cost >
         q->settings[SETTING_MAX_MESSAGES_MEMORY])
         return FAILURE_QUEUE_MEMORY;
     if (!is_sound(publish))
         return FAILURE_INTERNAL;
-    if (b->is_memory_short || broker_kept_bytes(b) + cost > b->messages_most)
+    if (b->has_memory_pressure || broker_stored_bytes(b) + cost > b->messages_max)
         return FAILURE_NO_MEMORY;
     if (q->topic != NULL)
-        return fanout_check(b, part, publish);
-    return b->is_full && publish->fields.durability > 0 ? FAILURE_NO_ROOM : 0;
+        return fanout_check(b, lq, publish);
+    return b->is_full && publish->fields.durability > 0 ? FAILURE_NO_DISK_SPACE : 0;
 }
 
 static struct slice
-add_record(struct broker *b, struct part *part, const struct record_publish *publish)
+add_record(struct broker *b,
+           struct leader_queue *lq,
+           const struct record_publish *publish)
 {
     struct record record;
     record.type = RECORD_PUBLISH;
-    record.queue = part->queue->number;
+    record.queue = lq->queue->number;
     record.publish = *publish;
-    return batch_add(b, part, &record);
+    return batch_add(b, lq, &record);
 }
 
 /* What the id of a message of durability 0 rests on. */
@@ -101,20 +103,20 @@ tag_of_id(struct broker *b, const struct uuid *id)
 {
     uint64_t committed_ms = b->batches.committed_ms;
     if (uuid7_ms(id) > committed_ms + LIMIT_ID_AHEAD_MS - ID_MARGIN_MS)
-        b->volatile_tag = batch_barrier(b);
+        b->volatile_batch = batch_barrier(b);
     else if (b->clock.time_ms > committed_ms + CLOCK_AFTER_MS && batch_is_idle(b))
         batch_barrier(b);
-    return b->volatile_tag;
+    return b->volatile_batch;
 }
 
 struct uuid
 publish_message(struct broker *b,
-                struct part *part,
+                struct leader_queue *lq,
                 struct publish_fields *publish,
                 struct slice dedup,
-                uint64_t *ret_tag)
+                uint64_t *ret_required_batch)
 {
-    struct queue *q = part->queue;
+    struct queue *q = lq->queue;
     struct blob *body = publish->body;
     struct labels labels = publish_labels(publish);
     publish->body = NULL;
@@ -135,32 +137,32 @@ publish_message(struct broker *b,
     q->totals.received++;
     q->totals.received_bytes += body_size;
     if (q->topic != NULL) {
-        fanout_publish(b, part, publish, &record, &labels);
+        fanout_publish(b, lq, publish, &record, &labels);
         blob_put(body);
-        *ret_tag = batch_open_number(b);
+        *ret_required_batch = batch_open_number(b);
         return record.id;
     }
     struct message *m;
     if (f->durability > 0) {
         batch_begin(b, f->durability == 2);
         m = queue_publish(b->state, q, &record, body);
-        receipts_note_body(b, publish, add_record(b, part, &record), body_size);
-        *ret_tag = batch_open_number(b);
+        reply_log_add_body_ref(b, publish, add_record(b, lq, &record), body_size);
+        *ret_required_batch = batch_open_number(b);
     } else {
         m = queue_publish(b->state, q, &record, body);
-        *ret_tag = tag_of_id(b, &record.id);
+        *ret_required_batch = tag_of_id(b, &record.id);
     }
-    delay_message_waits(b, part, m);
+    delay_message_waits(b, lq, m);
     return record.id;
 }
 
 void
-publish_dispatch(struct broker *b, struct part *part)
+publish_dispatch(struct broker *b, struct leader_queue *lq)
 {
-    if (part->queue->topic != NULL)
+    if (lq->queue->topic != NULL)
         dispatch_dirty(b);
     else
-        dispatch(b, part);
+        dispatch(b, lq);
 }
 
 void
@@ -170,27 +172,28 @@ publish_accept(struct broker *b,
                struct publish_fields *publish)
 {
     if (c->type == QUEUE_COPY) {
-        r->reply.number = copy_publish(b, c->part, publish);
-        reply_ok(b, c, r, REPLY_SUBSCRIBERS, TAG_NONE);
+        r->reply.number = copy_publish(b, c->lq, publish);
+        reply_ok(b, c, r, REPLY_SUBSCRIBERS, BATCH_NONE);
         return;
     }
-    const struct dedup *first = find_first(b, c->part->queue, publish);
+    const struct dedup *first = find_first(b, c->lq->queue, publish);
     if (first != NULL) {
         reply_id(b, c, r, &first->id, batch_barrier(b));
         return;
     }
-    uint64_t tag;
-    struct uuid id = publish_message(b, c->part, publish, publish_dedup(publish), &tag);
-    reply_id(b, c, r, &id, tag);
-    publish_dispatch(b, c->part);
+    uint64_t required_batch;
+    struct uuid id =
+        publish_message(b, c->lq, publish, publish_dedup(publish), &required_batch);
+    reply_id(b, c, r, &id, required_batch);
+    publish_dispatch(b, c->lq);
 }
 
 void
 publish_handle(struct broker *b, struct client *c, struct request *r)
 {
-    unsigned code = publish_check(b, c->part, c->type, &r->publish);
+    unsigned code = publish_check(b, c->lq, c->type, &r->publish);
     if (code != 0) {
-        reply_refuse(b, c, r, code, batch_read_tag(b));
+        reply_refuse(b, c, r, code, batch_required_for_read(b));
         return;
     }
     publish_accept(b, c, r, &r->publish);

@@ -20,64 +20,66 @@
 #include <string.h>
 
 static bool
-has_session(const struct standing *s)
+has_session(const struct reattach_state *s)
 {
     return s->role == ROLE_SUBSCRIBER && s->type == QUEUE_DISTRIBUTE;
 }
 
 /* Who could not log in again does not stay: the word that it is to go may have been lost. */
 static bool
-is_still_good(const struct broker *b, struct client *c, const struct attach *a)
+is_still_valid(const struct broker *b, struct client *c, const struct reattach *a)
 {
-    const struct queue *q = c->part->queue;
-    const struct kept_login *kept = &q->kept_logins[c->role];
-    uint64_t mark = a->standing.ticket.login_mark;
+    const struct queue *q = c->lq->queue;
+    const struct previous_login *kept = &q->previous_logins[c->role];
+    uint64_t mark = a->state.login_token.login_fingerprint;
     if (c->is_link)
         return true;
     if (mark != 0)
-        return mark == rights_mark(&q->logins[c->role]) ||
-               (kept->until_ms > b->clock.time_ms && mark == rights_mark(&kept->login));
+        return mark == authz_login_fingerprint(&q->logins[c->role]) ||
+               (kept->until_ms > b->clock.time_ms &&
+                mark == authz_login_fingerprint(&kept->login));
     struct login_fields login = {.role = c->role,
                                  .username_size = (uint8_t)strlen(a->key.id),
                                  .password_size = (uint8_t)strlen(a->key.secret)};
     memcpy(login.username, a->key.id, login.username_size);
     memcpy(login.password, a->key.secret, login.password_size);
-    bool is_good = rights_take_key(b, c, &login);
+    bool is_valid = authz_check_key(b, c, &login);
     explicit_bzero(&login, sizeof login);
-    return is_good;
+    return is_valid;
 }
 
 /* NULL: it has ended, or its client has resumed it on another connection. */
-static struct seat *
-find_seat(const struct queue *q, const struct standing *s)
+static struct consumer *
+find_consumer(const struct queue *q, const struct reattach_state *s)
 {
     const struct session *x = queue_session(q, &s->session);
     bool is_there = x != NULL && x->is_saved && x->is_link == s->is_link &&
                     uuid_compare(&x->id, &s->session) == 0;
-    return is_there ? seat_of(x) : NULL;
+    return is_there ? consumer_of(x) : NULL;
 }
 
 /* One that an administrator has moved is a dead letter, or was redriven since. */
 static void
 tell_taken_away(struct broker *b, struct client *c, const struct uuid *id)
 {
-    const struct queue *q = c->part->queue;
+    const struct queue *q = c->lq->queue;
     const struct queue *target = queue_dead_target(b->state, q);
     bool is_moved = queue_message(q, id) != NULL ||
                     (target != NULL && queue_message(target, id) != NULL);
-    admin_notify(b, c, id, is_moved, TAG_NONE);
+    admin_notify(b, c, id, is_moved, BATCH_NONE);
 }
 
 static void
-mark_sent(struct broker *b, struct client *c, const struct attach *a)
+mark_sent(struct broker *b, struct client *c, const struct reattach *a)
 {
     for (uint32_t i = 0; i < a->sent_count; i++) {
-        struct message *m = queue_message(c->part->queue, &a->sent[i].id);
-        if (m == NULL || m->place != PLACE_HELD || m->holder != c->seat->session) {
+        struct message *m = queue_message(c->lq->queue, &a->sent[i].id);
+        if (m == NULL || m->state != MESSAGE_UNACKED ||
+            m->consumer != c->consumer->session) {
             tell_taken_away(b, c, &a->sent[i].id);
             continue;
         }
-        m->sent_mark = a->sent[i].number;
+        m->sent_seq = a->sent[i].number;
         m->was_sent = true;
     }
 }
@@ -85,61 +87,61 @@ mark_sent(struct broker *b, struct client *c, const struct attach *a)
 /* What a link has not got goes back, for its credit may be another by now. A session is sent
  * it. Marks must grow along what is held (B3), which what a leader has passed on does not. */
 static void
-go_on_emitting(struct broker *b, struct seat *seat)
+continue_emitting(struct broker *b, struct consumer *consumer)
 {
     uint64_t last_mark = 0;
-    LIST_FOREACH_SAFE (node, &seat->session->held) {
-        struct message *m = CONTAINER_OF(node, struct message, in_held);
-        if (!m->was_sent && seat->session->is_link)
-            (void)return_to_place(b, m);
-        else if (!m->was_sent && seat->next_emit == NULL)
-            seat->next_emit = m;
-        else if (seat->next_emit != NULL || m->sent_mark <= last_mark)
-            m->sent_mark = 0;
+    LIST_FOREACH_SAFE (node, &consumer->session->unacked) {
+        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if (!m->was_sent && consumer->session->is_link)
+            (void)requeue_in_place(b, m);
+        else if (!m->was_sent && consumer->next_emit == NULL)
+            consumer->next_emit = m;
+        else if (consumer->next_emit != NULL || m->sent_seq <= last_mark)
+            m->sent_seq = 0;
         else
-            last_mark = m->sent_mark;
+            last_mark = m->sent_seq;
     }
 }
 
 static void
 attach_session(struct broker *b,
                struct client *c,
-               struct seat *seat,
-               const struct attach *a)
+               struct consumer *consumer,
+               const struct reattach *a)
 {
-    session_attach(b, c, seat);
+    session_reattach(b, c, consumer);
     if (c->is_link) {
-        seat->is_taking = a->standing.is_taking;
-        seat->turn = ++c->part->turns;
-        seat->credit = a->standing.credit;
-        if (seat->credit.drain != 0)
-            list_push_back(&c->part->draining, &seat->in_draining);
+        consumer->is_presettled = a->state.is_presettled;
+        consumer->round_robin_seq = ++c->lq->round_robin_seq;
+        consumer->credit = a->state.credit;
+        if (consumer->credit.drain != 0)
+            list_push_back(&c->lq->draining, &consumer->in_draining);
     }
     mark_sent(b, c, a);
-    go_on_emitting(b, seat);
-    seat_update(b, seat);
-    dispatch_soon(b, c->part); /* when those before it in the line are back too */
+    continue_emitting(b, consumer);
+    consumer_update(b, consumer);
+    dispatch_soon(b, c->lq); /* when those before it in the line are back too */
 }
 
 static bool
-take_back(struct broker *b, struct part *part, const struct attach *a)
+take_back(struct broker *b, struct leader_queue *lq, const struct reattach *a)
 {
-    const struct standing *s = &a->standing;
-    struct seat *seat = has_session(s) ? find_seat(part->queue, s) : NULL;
+    const struct reattach_state *s = &a->state;
+    struct consumer *consumer = has_session(s) ? find_consumer(lq->queue, s) : NULL;
     /* Only the end of its connection tells a subscriber that it has missed copies. */
     bool has_missed =
-        s->role == ROLE_SUBSCRIBER && s->type == QUEUE_COPY && part->has_copied;
-    if (has_missed || (has_session(s) && seat == NULL))
+        s->role == ROLE_SUBSCRIBER && s->type == QUEUE_COPY && lq->has_copied;
+    if (has_missed || (has_session(s) && consumer == NULL))
         return false;
-    struct client *c = client_new(b, part, &a->parcel, s);
+    struct client *c = client_new(b, lq, &a->rpc, s);
     bool is_listening = c->role == ROLE_ADMIN && s->is_listening;
-    if (!is_still_good(b, c, a) || (is_listening && !events_may_listen(b, c))) {
+    if (!is_still_valid(b, c, a) || (is_listening && !events_may_listen(b, c))) {
         client_free(b, c);
         return false;
     }
     client_open(c);
-    if (seat != NULL)
-        attach_session(b, c, seat, a);
+    if (consumer != NULL)
+        attach_session(b, c, consumer, a);
     if (c->role == ROLE_ADMIN && s->push_secs > 0)
         admin_subscribe(b, c, s->push_secs);
     if (is_listening)
@@ -148,21 +150,21 @@ take_back(struct broker *b, struct part *part, const struct attach *a)
 }
 
 void
-broker_attach(struct broker *b, struct attach *attach)
+broker_reattach(struct broker *b, struct reattach *attach)
 {
-    struct parcel *parcel = &attach->parcel;
-    const struct queue *q = state_queue(b->state, attach->standing.ticket.queue);
-    if (q == NULL || client_find(b, parcel->origin, parcel->conn) != NULL ||
-        !take_back(b, part_of(q), attach))
-        effect_close_unknown(b, parcel, batch_read_tag(b));
-    parcel_free(parcel);
+    struct rpc_msg *rpc = &attach->rpc;
+    const struct queue *q = state_queue(b->state, attach->state.login_token.queue);
+    if (q == NULL || client_find(b, rpc->origin, rpc->conn) != NULL ||
+        !take_back(b, leader_queue_of(q), attach))
+        outbox_close_unknown(b, rpc, batch_required_for_read(b));
+    rpc_free(rpc);
 }
 
 void
 broker_await_gateways(struct broker *b, bool is_awaiting)
 {
     LIST_FOREACH (node, &b->state->queues)
-        sessions_await(b, part_of(CONTAINER_OF(node, struct queue, in_state)),
+        sessions_await(b, leader_queue_of(CONTAINER_OF(node, struct queue, in_state)),
                        is_awaiting);
 }
 
@@ -170,16 +172,17 @@ broker_await_gateways(struct broker *b, bool is_awaiting)
 void
 broker_close_origin(struct broker *b, uint16_t origin)
 {
-    receipts_close_origin(b, origin);
+    reply_log_close_origin(b, origin);
     LIST_FOREACH (in_state, &b->state->queues) {
-        struct part *part = part_of(CONTAINER_OF(in_state, struct queue, in_state));
-        polls_forget_origin(b, part, origin);
-        LIST_FOREACH_SAFE (node, &part->clients) {
-            struct client *c = CONTAINER_OF(node, struct client, in_part);
+        struct leader_queue *lq =
+            leader_queue_of(CONTAINER_OF(in_state, struct queue, in_state));
+        polls_forget_origin(b, lq, origin);
+        LIST_FOREACH_SAFE (node, &lq->clients) {
+            struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
             if (c->origin != origin)
                 continue;
             client_gone(b, c, c->is_link ? c->delivered : c->frames_sent);
-            dispatch_soon(b, part);
+            dispatch_soon(b, lq);
         }
     }
 }
@@ -189,18 +192,19 @@ broker_pause_origin(struct broker *b, uint16_t origin, bool is_paused)
 {
     origin_set_paused(b, origin, is_paused);
     LIST_FOREACH (in_state, &b->state->queues) {
-        struct part *part = part_of(CONTAINER_OF(in_state, struct queue, in_state));
-        polls_pause_origin(part, origin, is_paused);
-        LIST_FOREACH (node, &part->clients) {
-            struct client *c = CONTAINER_OF(node, struct client, in_part);
+        struct leader_queue *lq =
+            leader_queue_of(CONTAINER_OF(in_state, struct queue, in_state));
+        polls_pause_origin(lq, origin, is_paused);
+        LIST_FOREACH (node, &lq->clients) {
+            struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
             if (c->origin != origin)
                 continue;
             c->is_paused = is_paused;
-            if (c->seat != NULL)
-                seat_update(b, c->seat);
+            if (c->consumer != NULL)
+                consumer_update(b, c->consumer);
         }
-        if (!is_paused && part_is_wanted(part))
-            dispatch_soon(b, part);
+        if (!is_paused && leader_queue_has_demand(lq))
+            dispatch_soon(b, lq);
     }
 }
 
@@ -209,10 +213,10 @@ broker_pause_origin(struct broker *b, uint16_t origin, bool is_paused)
 void
 broker_mark_undelivered(struct broker *b, const struct delivery *d)
 {
-    const struct client *c = client_find(b, d->parcel.origin, d->parcel.conn);
-    if (c == NULL || !c->is_link || c->seat == NULL || d->is_taken)
+    const struct client *c = client_find(b, d->rpc.origin, d->rpc.conn);
+    if (c == NULL || !c->is_link || c->consumer == NULL || d->is_presettled)
         return;
-    struct message *m = queue_message(c->part->queue, &d->id);
-    if (m != NULL && m->place == PLACE_HELD && m->holder == c->seat->session)
+    struct message *m = queue_message(c->lq->queue, &d->id);
+    if (m != NULL && m->state == MESSAGE_UNACKED && m->consumer == c->consumer->session)
         m->is_unseen = true;
 }

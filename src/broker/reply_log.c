@@ -29,9 +29,9 @@ find_origin(struct broker *b, uint16_t number)
 
 /* NULL: its parcels get no receipts. */
 static struct origin *
-origin_of(struct broker *b, const struct parcel *parcel)
+origin_of(struct broker *b, const struct rpc_msg *rpc)
 {
-    return parcel->origin != 0 ? find_origin(b, parcel->origin) : NULL;
+    return rpc->origin != 0 ? find_origin(b, rpc->origin) : NULL;
 }
 
 uint16_t
@@ -42,7 +42,7 @@ broker_open_origin(struct broker *b, uint64_t gateway)
     do /* bound: BROKER_ORIGINS */
         b->last_origin++;
     while (b->last_origin == 0 || find_origin(b, b->last_origin) != NULL);
-    *o = (struct origin){b->last_origin, gateway, .last_conn = ITEM_NO_CLIENT};
+    *o = (struct origin){b->last_origin, gateway, .last_conn = ENCODED_NO_CLIENT};
     return o->number;
 }
 
@@ -63,41 +63,42 @@ static void
 add_record(struct broker *b, uint64_t gateway, const struct bytes *items)
 {
     struct record record;
-    record.type = RECORD_RECEIPTS;
+    record.type = RECORD_LOGGED_REPLIES;
     record.queue = 0;
-    record.receipts = (struct record_receipts){gateway, {items->data, items->size}};
+    record.logged_replies =
+        (struct record_logged_replies){gateway, {items->data, items->size}};
     entry_add(&b->batches.bytes, &record);
 }
 
 static void
 write_origin(struct broker *b, struct origin *o)
 {
-    if (o->receipts.size == 0)
+    if (o->logged_replies.size == 0)
         return;
-    add_record(b, o->gateway, &o->receipts);
-    b->batches.receipt_bytes -= o->receipts.size;
-    bytes_clear(&o->receipts);
-    o->last_conn = ITEM_NO_CLIENT;
+    add_record(b, o->gateway, &o->logged_replies);
+    b->batches.logged_reply_bytes -= o->logged_replies.size;
+    bytes_clear(&o->logged_replies);
+    o->last_conn = ENCODED_NO_CLIENT;
 }
 
 void
-receipts_write(struct broker *b)
+reply_log_write(struct broker *b)
 {
-    for (size_t i = 0; b->batches.receipt_bytes > 0; i++)
+    for (size_t i = 0; b->batches.logged_reply_bytes > 0; i++)
         write_origin(b, &b->origins[i]);
 }
 
 static void
 free_origin(struct origin *o)
 {
-    bytes_fini(&o->receipts);
+    bytes_fini(&o->logged_replies);
     o->number = 0;
 }
 
 /* Its receipts are written all the same: the gateway may learn of the next leader before it
  * learns of this. */
 void
-receipts_close_origin(struct broker *b, uint16_t origin)
+reply_log_close_origin(struct broker *b, uint16_t origin)
 {
     struct origin *o = find_origin(b, origin);
     write_origin(b, o);
@@ -105,170 +106,175 @@ receipts_close_origin(struct broker *b, uint16_t origin)
 }
 
 void
-receipts_drop(struct broker *b)
+reply_log_drop(struct broker *b)
 {
     for (size_t i = 0; i < BROKER_ORIGINS; i++)
         free_origin(&b->origins[i]);
-    b->batches.receipt_bytes = 0;
+    b->batches.logged_reply_bytes = 0;
 }
 
 /* --- A request --- */
 
 struct deciding
-receipts_begin(struct broker *b, const struct parcel *parcel, bool needs_now)
+reply_log_begin(struct broker *b, const struct rpc_msg *rpc, bool needs_now)
 {
     struct deciding outer = b->batches.deciding;
-    if (parcel->origin != 0)
-        b->batches.deciding = (struct deciding){parcel, needs_now, outer.is_tied};
+    if (rpc->origin != 0)
+        b->batches.deciding = (struct deciding){rpc, needs_now, outer.is_tied};
     return outer;
 }
 
 void
-receipts_end(struct broker *b, struct deciding outer)
+reply_log_end(struct broker *b, struct deciding outer)
 {
     b->batches.deciding = outer;
 }
 
 static void
-put_receipt(struct bytes *out, struct parcel *parcel)
+put_logged_reply(struct bytes *out, struct rpc_msg *rpc)
 {
     struct codec c = {.out = out, .names_bodies = true, .is_for_log = true};
-    item_put_down(&c, parcel);
+    encode_response(&c, rpc);
 }
 
 static void
 forget_kept(struct client *c)
 {
-    c->kept_from = 0;
-    if (c->kept.capacity > KEPT_SPARE_BYTES)
-        bytes_fini(&c->kept);
-    bytes_clear(&c->kept);
+    c->buffered_from = 0;
+    if (c->buffered_replies.capacity > KEPT_SPARE_BYTES)
+        bytes_fini(&c->buffered_replies);
+    bytes_clear(&c->buffered_replies);
 }
 
 /* The gateway has the answers to all before the oldest request that it still waits for. */
 static void
 trim_kept(struct client *c, const struct request *r)
 {
-    struct slice kept = {c->kept.data + c->kept_from, c->kept.size - c->kept_from};
-    struct item_reader reader = {reader_of(kept), c->id};
-    struct item item;
-    while (item_next(&reader, &item) && r->parcel.number - item_number(&item) > r->back)
-        c->kept_from = (uint32_t)(c->kept.size - reader_left(&reader.in));
-    if (c->kept_from <= c->kept.size / 2)
+    struct slice kept = {c->buffered_replies.data + c->buffered_from,
+                         c->buffered_replies.size - c->buffered_from};
+    struct encoded_reader reader = {reader_of(kept), c->id};
+    struct encoded_msg item;
+    while (encoded_next(&reader, &item) && r->rpc.seq - encoded_seq(&item) > r->back)
+        c->buffered_from =
+            (uint32_t)(c->buffered_replies.size - reader_left(&reader.in));
+    if (c->buffered_from <= c->buffered_replies.size / 2)
         return;
-    c->kept.size -= c->kept_from;
-    memmove(c->kept.data, c->kept.data + c->kept_from, c->kept.size);
-    c->kept_from = 0;
+    c->buffered_replies.size -= c->buffered_from;
+    memmove(c->buffered_replies.data, c->buffered_replies.data + c->buffered_from,
+            c->buffered_replies.size);
+    c->buffered_from = 0;
 }
 
 static bool
 is_long(const struct request *r)
 {
-    return r->reply.row_count > 0 || r->reply.story != NULL ||
+    return r->reply.row_count > 0 || r->reply.history_report != NULL ||
            r->reply.shape == REPLY_MEMBERS || request_is_remote(r);
 }
 
 /* Into the open batch: what is kept of that client, then the answer. Either may be NULL. */
 static void
-add_receipts(struct broker *b,
-             struct origin *o,
-             struct client *c,
-             struct parcel *answer)
+add_logged_replies(struct broker *b,
+                   struct origin *o,
+                   struct client *c,
+                   struct rpc_msg *reply)
 {
-    size_t before = o->receipts.size;
-    item_put_client(&o->receipts, &o->last_conn, c != NULL ? c->id : answer->conn);
-    if (c != NULL && c->kept.size > 0) {
-        bytes_put(&o->receipts, c->kept.data + c->kept_from,
-                  c->kept.size - c->kept_from);
+    size_t before = o->logged_replies.size;
+    encode_client(&o->logged_replies, &o->last_conn, c != NULL ? c->id : reply->conn);
+    if (c != NULL && c->buffered_replies.size > 0) {
+        bytes_put(&o->logged_replies, c->buffered_replies.data + c->buffered_from,
+                  c->buffered_replies.size - c->buffered_from);
         forget_kept(c);
     }
-    if (answer != NULL)
-        put_receipt(&o->receipts, answer);
-    b->batches.receipt_bytes += o->receipts.size - before;
+    if (reply != NULL)
+        put_logged_reply(&o->logged_replies, reply);
+    b->batches.logged_reply_bytes += o->logged_replies.size - before;
 }
 
 static void
-defer_reply(struct broker *b, struct origin *o, struct client *c, struct parcel *reply)
+defer_reply(struct broker *b, struct origin *o, struct client *c, struct rpc_msg *reply)
 {
-    put_receipt(&c->kept, reply);
-    if (c->kept.size - c->kept_from < DEFERRED_MAX_BYTES)
+    put_logged_reply(&c->buffered_replies, reply);
+    if (c->buffered_replies.size - c->buffered_from < DEFERRED_MAX_BYTES)
         return;
     batch_begin(b, false);
-    add_receipts(b, o, c, NULL);
+    add_logged_replies(b, o, c, NULL);
 }
 
 void
-receipts_note(struct broker *b, struct client *c, struct parcel *answer)
+reply_log_add(struct broker *b, struct client *c, struct rpc_msg *reply)
 {
     struct deciding *deciding = &b->batches.deciding;
-    struct origin *o = origin_of(b, answer);
-    const struct request *r = (const struct request *)(void *)answer;
-    bool has_records = deciding->parcel == answer && deciding->is_tied;
-    if (deciding->parcel == answer)
-        *deciding = (struct deciding){.parcel = NULL};
+    struct origin *o = origin_of(b, reply);
+    const struct request *r = (const struct request *)(void *)reply;
+    bool has_records = deciding->rpc == reply && deciding->is_tied;
+    if (deciding->rpc == reply)
+        *deciding = (struct deciding){.rpc = NULL};
     if (o == NULL)
         return;
-    if (c != NULL && c->kept.size > 0)
+    if (c != NULL && c->buffered_replies.size > 0)
         trim_kept(c, r);
     if (has_records)
-        add_receipts(b, o, c, answer);
+        add_logged_replies(b, o, c, reply);
     else if (c != NULL && !is_long(r))
-        defer_reply(b, o, c, answer);
+        defer_reply(b, o, c, reply);
 }
 
 void
-receipts_note_taken(struct broker *b, struct client *c, struct delivery *d)
+reply_log_add_presettled(struct broker *b, struct client *c, struct delivery *d)
 {
-    struct origin *o = origin_of(b, &d->parcel);
-    uint64_t last_conn = ITEM_NO_CLIENT;
+    struct origin *o = origin_of(b, &d->rpc);
+    uint64_t last_conn = ENCODED_NO_CLIENT;
     struct bytes items = {0};
     if (o == NULL)
         return;
     batch_begin(b, d->fields.durability == 2);
     b->batches.deciding.is_tied = true;
-    if (c->kept.size > 0)
-        add_receipts(b, o, c, NULL);
+    if (c->buffered_replies.size > 0)
+        add_logged_replies(b, o, c, NULL);
     write_origin(b, o); /* the answer to its login may be among them */
-    item_put_client(&items, &last_conn, d->parcel.conn);
-    put_receipt(&items, &d->parcel);
+    encode_client(&items, &last_conn, d->rpc.conn);
+    put_logged_reply(&items, &d->rpc);
     add_record(b, o->gateway, &items);
     bytes_fini(&items);
 }
 
 void
-receipts_note_body(struct broker *b,
-                   const struct publish_fields *publish,
-                   struct slice record,
-                   uint32_t body_bytes)
+reply_log_add_body_ref(struct broker *b,
+                       const struct publish_fields *publish,
+                       struct slice record,
+                       uint32_t body_bytes)
 {
     struct batches *s = &b->batches;
-    const struct parcel *parcel = s->deciding.parcel;
-    if (parcel == NULL || body_bytes < LIMIT_LOAN_BYTES)
+    const struct rpc_msg *rpc = s->deciding.rpc;
+    if (rpc == NULL || body_bytes < LIMIT_BODY_REF_BYTES)
         return;
-    struct loan loan = {
-        .conn = parcel->conn,
-        .number = parcel->number,
-        .origin = parcel->origin,
+    struct body_ref body_ref = {
+        .conn = rpc->conn,
+        .number = rpc->seq,
+        .origin = rpc->origin,
         .offset = (uint32_t)(slice_end(record) - s->bytes.data) - body_bytes,
         .size_bytes = body_bytes,
     };
-    if (parcel->kind == PARCEL_CALL)
-        loan.part = (uint8_t)(CONTAINER_OF(publish, const struct call_send, publish) -
-                              CONTAINER_OF(parcel, const struct call, parcel)->send);
-    bytes_put(&batch_flight(s, s->open)->loans, &loan, sizeof loan);
+    if (rpc->kind == RPC_API_REQUEST)
+        body_ref.message_index =
+            (uint8_t)(CONTAINER_OF(publish, const struct api_send, publish) -
+                      CONTAINER_OF(rpc, const struct api_request, rpc)->send);
+    bytes_put(&batch_slot(s, s->open)->body_refs, &body_ref, sizeof body_ref);
 }
 
 void
-receipts_write_kept(struct broker *b)
+reply_log_write_buffered(struct broker *b)
 {
     LIST_FOREACH (in_state, &b->state->queues) {
-        struct part *part = part_of(CONTAINER_OF(in_state, struct queue, in_state));
-        LIST_FOREACH (node, &part->clients) {
-            struct client *c = CONTAINER_OF(node, struct client, in_part);
-            if (c->kept.size == 0)
+        struct leader_queue *lq =
+            leader_queue_of(CONTAINER_OF(in_state, struct queue, in_state));
+        LIST_FOREACH (node, &lq->clients) {
+            struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
+            if (c->buffered_replies.size == 0)
                 continue;
             batch_begin(b, false);
-            add_receipts(b, find_origin(b, c->origin), c, NULL);
+            add_logged_replies(b, find_origin(b, c->origin), c, NULL);
         }
     }
 }

@@ -4,7 +4,7 @@
  * each request that it has kept: either the log has its receipt, and that is its answer; or
  * the log has nothing of it, and it is asked again.
  *
- *   receipts_begin() ── first record ──► tied ── its answer is posted ──► receipts_end()
+ *   reply_log_begin() ── first record ──► tied ── its answer is posted ──► reply_log_end()
  *
  * While a request is tied its batch does not close. An answer that needed no record (a
  * refusal, durability 0) gets no receipt by itself. But it must not be asked again after a
@@ -22,7 +22,7 @@ struct client;
 
 /* The request that is being decided. */
 struct deciding {
-    const struct parcel *parcel; /* NULL: none, or one that gets no receipt */
+    const struct rpc_msg *rpc; /* NULL: none, or one that gets no receipt */
     bool needs_now; /* a later record of it may take its time from the stamp */
     bool is_tied;
 };
@@ -30,9 +30,9 @@ struct deciding {
 struct origin {
     uint16_t number; /* 0: this place is free */
     uint64_t gateway;
-    struct bytes receipts; /* of the open batch */
-    uint64_t last_conn;    /* in those */
-    bool is_paused;        /* see broker_pause_origin() */
+    struct bytes logged_replies; /* of the open batch */
+    uint64_t last_conn;          /* in those */
+    bool is_paused;              /* see broker_pause_origin() */
 };
 
 /* Returns true if the origin is open and deliveries to it are paused. */
@@ -40,26 +40,26 @@ bool origin_is_paused(struct broker *b, uint16_t origin);
 /* Sets that flag for an open origin. Its clients and polls are the caller's responsibility. */
 void origin_set_paused(struct broker *b, uint16_t origin, bool is_paused);
 
-/* Gives what to pass to receipts_end(): one request may answer others on its way. */
+/* Gives what to pass to reply_log_end(): one request may answer others on its way. */
 struct deciding
-receipts_begin(struct broker *b, const struct parcel *parcel, bool needs_now);
-void receipts_end(struct broker *b, struct deciding outer);
+reply_log_begin(struct broker *b, const struct rpc_msg *rpc, bool needs_now);
+void reply_log_end(struct broker *b, struct deciding outer);
 /* An answer is about to be posted. c may be NULL. */
-void receipts_note(struct broker *b, struct client *c, struct parcel *answer);
+void reply_log_add(struct broker *b, struct client *c, struct rpc_msg *reply);
 /* The delivery that is being decided takes its message. This receipt is a record of its own,
  * before that of the removal: so the gateway can still find the message when it applies it. */
-void receipts_note_taken(struct broker *b, struct client *c, struct delivery *d);
+void reply_log_add_presettled(struct broker *b, struct client *c, struct delivery *d);
 /* The publish that is being decided has this record, which ends with its body. */
-void receipts_note_body(struct broker *b,
-                        const struct publish_fields *publish,
-                        struct slice record,
-                        uint32_t body_bytes);
+void reply_log_add_body_ref(struct broker *b,
+                            const struct publish_fields *publish,
+                            struct slice record,
+                            uint32_t body_bytes);
 /* The open batch closes. */
-void receipts_write(struct broker *b);
+void reply_log_write(struct broker *b);
 /* Leadership is handed over, and durability 0 with it: all answers get a receipt. */
-void receipts_write_kept(struct broker *b);
-void receipts_close_origin(struct broker *b, uint16_t origin);
+void reply_log_write_buffered(struct broker *b);
+void reply_log_close_origin(struct broker *b, uint16_t origin);
 /* The term ends. */
-void receipts_drop(struct broker *b);
+void reply_log_drop(struct broker *b);
 
 #endif

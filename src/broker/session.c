@@ -11,107 +11,107 @@
 
 #include <assert.h>
 
-static struct seat *
-seat_new(struct part *part, struct session *x)
+static struct consumer *
+consumer_new(struct leader_queue *lq, struct session *x)
 {
-    assert(x->leader == NULL && x->queue == part->queue);
-    struct seat *seat = mem_calloc(1, sizeof *seat);
-    seat->session = x;
-    seat->part = part;
-    x->leader = seat;
-    return seat;
+    assert(x->leader == NULL && x->queue == lq->queue);
+    struct consumer *consumer = mem_calloc(1, sizeof *consumer);
+    consumer->session = x;
+    consumer->lq = lq;
+    x->leader = consumer;
+    return consumer;
 }
 
 void
-seat_new_saved(struct part *part, struct session *x)
+consumer_new_saved(struct leader_queue *lq, struct session *x)
 {
     assert(x->is_saved); /* the EPOCH record saved or ended every session */
-    struct seat *seat = seat_new(part, x);
-    seat->has_no_time = x->is_link || (x->held_count == 0 && !x->has_received);
-    tree_insert(&part->saved, &seat->in_saved);
+    struct consumer *consumer = consumer_new(lq, x);
+    consumer->has_no_time = x->is_link || (x->unacked_count == 0 && !x->has_received);
+    tree_insert(&lq->saved, &consumer->in_saved);
 }
 
 /* A start value may be above what a session can hold. */
 uint64_t
-session_most_capacity(const struct queue *q)
+session_max_capacity(const struct queue *q)
 {
-    uint64_t most = q->settings[SETTING_MAX_SUBSCRIBER_CAPACITY];
-    return most < LIMIT_CAPACITY ? most : LIMIT_CAPACITY;
+    uint64_t max = q->settings[SETTING_MAX_SUBSCRIBER_CAPACITY];
+    return max < LIMIT_CAPACITY ? max : LIMIT_CAPACITY;
 }
 
 void
 session_begin(struct broker *b, struct client *c, uint32_t capacity)
 {
-    struct part *part = c->part;
+    struct leader_queue *lq = c->lq;
     batch_begin(b, false);
     struct record_session fields = {
-        .session = part->queue->next_session,
+        .session = lq->queue->next_session,
         .id = clock_session_id(&b->clock),
         .capacity = capacity,
     };
-    struct session *x = session_open(b->state, part->queue, &fields, c->is_link);
-    batch_add_session(b, part, c->is_link ? RECORD_LINK_OPEN : RECORD_SESSION_OPEN,
+    struct session *x = session_open(b->state, lq->queue, &fields, c->is_link);
+    batch_add_session(b, lq, c->is_link ? RECORD_LINK_OPEN : RECORD_SESSION_OPEN,
                       &fields);
-    struct seat *seat = seat_new(part, x);
-    seat->client = c;
-    seat->assign_tag = batch_open_number(b);
-    c->seat = seat;
+    struct consumer *consumer = consumer_new(lq, x);
+    consumer->client = c;
+    consumer->assign_batch = batch_open_number(b);
+    c->consumer = consumer;
 }
 
 uint64_t
 session_deadline_ms(const struct session *x)
 {
-    if (x->is_link || (seat_of(x) != NULL && seat_of(x)->has_no_time))
+    if (x->is_link || (consumer_of(x) != NULL && consumer_of(x)->has_no_time))
         return x->saved_ms;
     return x->saved_ms + 1000 * x->queue->settings[SETTING_SAVED_SESSION_TIMEOUT_SECS];
 }
 
 void
-sessions_schedule(struct broker *b, struct part *part)
+sessions_schedule(struct broker *b, struct leader_queue *lq)
 {
-    struct tree_node *first = tree_first(&part->saved);
+    struct tree_node *first = tree_first(&lq->saved);
     if (first == NULL) {
-        timer_cancel(b, &part->timers[TIMER_SAVED]);
+        timer_cancel(b, &lq->timers[TIMER_SAVED]);
         return;
     }
-    const struct session *x = CONTAINER_OF(first, struct seat, in_saved)->session;
-    timer_set(b, &part->timers[TIMER_SAVED], session_deadline_ms(x));
+    const struct session *x = CONTAINER_OF(first, struct consumer, in_saved)->session;
+    timer_set(b, &lq->timers[TIMER_SAVED], session_deadline_ms(x));
 }
 
-struct seat *
-session_find_saved(struct broker *b, struct part *part, const struct uuid *id)
+struct consumer *
+session_find_saved(struct broker *b, struct leader_queue *lq, const struct uuid *id)
 {
-    struct session *x = queue_session(part->queue, id);
+    struct session *x = queue_session(lq->queue, id);
     if (x == NULL || !x->is_saved || session_deadline_ms(x) <= b->clock.time_ms)
         return NULL;
-    struct seat *seat = seat_of(x);
+    struct consumer *consumer = consumer_of(x);
     /* The id before the last resume: only when its new id may have been lost. */
-    if (uuid_compare(&x->id, id) != 0 && seat->is_resumed_here)
+    if (uuid_compare(&x->id, id) != 0 && consumer->is_resumed_here)
         return NULL;
-    return seat;
+    return consumer;
 }
 
 /* Whoever knows the last id is the same subscriber. It comes back because its
  * connection is dead, and a network that failed has told us nothing. */
 void
-session_doubt(struct broker *b, struct part *part, const struct uuid *id)
+session_probe(struct broker *b, struct leader_queue *lq, const struct uuid *id)
 {
-    const struct session *x = queue_session(part->queue, id);
+    const struct session *x = queue_session(lq->queue, id);
     if (x != NULL && !x->is_saved && uuid_compare(&x->id, id) == 0)
-        effect_probe(b, seat_of(x)->client);
+        outbox_probe(b, consumer_of(x)->client);
 }
 
 void
 session_continue(struct broker *b,
                  struct client *c,
-                 struct seat *seat,
+                 struct consumer *consumer,
                  uint32_t capacity,
                  bool is_replay)
 {
-    struct session *x = seat->session;
-    assert(seat->client == NULL && x->is_saved);
-    tree_remove(&seat->part->saved, &seat->in_saved);
-    sessions_schedule(b, seat->part);
+    struct session *x = consumer->session;
+    assert(consumer->client == NULL && x->is_saved);
+    tree_remove(&consumer->lq->saved, &consumer->in_saved);
+    sessions_schedule(b, consumer->lq);
     batch_begin(b, false);
     struct record_session fields = {
         .session = x->number,
@@ -119,73 +119,74 @@ session_continue(struct broker *b,
         .capacity = capacity > 0 ? capacity : x->capacity,
     };
     session_resume(b->state, x, &fields.id, fields.capacity);
-    batch_add_session(b, seat->part, RECORD_SESSION_RESUME, &fields);
-    seat->assign_tag = batch_open_number(b);
-    seat->is_resumed_here = true;
-    seat->is_replay = is_replay;
-    seat->client = c;
-    c->seat = seat;
-    struct list_node *first = list_first(&x->held);
-    seat->next_emit =
-        first == NULL ? NULL : CONTAINER_OF(first, struct message, in_held);
-    LIST_FOREACH (node, &x->held)
-        CONTAINER_OF(node, struct message, in_held)->sent_mark = 0;
+    batch_add_session(b, consumer->lq, RECORD_SESSION_RESUME, &fields);
+    consumer->assign_batch = batch_open_number(b);
+    consumer->is_resumed_here = true;
+    consumer->is_replay = is_replay;
+    consumer->client = c;
+    c->consumer = consumer;
+    struct list_node *first = list_first(&x->unacked);
+    consumer->next_emit =
+        first == NULL ? NULL : CONTAINER_OF(first, struct message, in_unacked);
+    LIST_FOREACH (node, &x->unacked)
+        CONTAINER_OF(node, struct message, in_unacked)->sent_seq = 0;
 }
 
 void
-session_attach(struct broker *b, struct client *c, struct seat *seat)
+session_reattach(struct broker *b, struct client *c, struct consumer *consumer)
 {
-    struct record_session fields = {.session = seat->session->number};
-    assert(seat->client == NULL);
-    if (tree_is_linked(&seat->in_saved))
-        tree_remove(&seat->part->saved, &seat->in_saved);
-    sessions_schedule(b, seat->part);
+    struct record_session fields = {.session = consumer->session->number};
+    assert(consumer->client == NULL);
+    if (tree_is_linked(&consumer->in_saved))
+        tree_remove(&consumer->lq->saved, &consumer->in_saved);
+    sessions_schedule(b, consumer->lq);
     batch_begin(b, false);
-    session_connect(b->state, seat->session);
-    batch_add_session(b, seat->part, RECORD_SESSION_ATTACH, &fields);
-    seat->assign_tag = batch_open_number(b);
-    seat->has_no_time = seat->is_awaited = false;
-    seat->client = c;
-    c->seat = seat;
+    session_connect(b->state, consumer->session);
+    batch_add_session(b, consumer->lq, RECORD_SESSION_REATTACH, &fields);
+    consumer->assign_batch = batch_open_number(b);
+    consumer->has_no_time = consumer->is_awaited = false;
+    consumer->client = c;
+    c->consumer = consumer;
 }
 
 void
-sessions_await(struct broker *b, struct part *part, bool is_awaiting)
+sessions_await(struct broker *b, struct leader_queue *lq, bool is_awaiting)
 {
-    for (struct tree_node *n = tree_first(&part->queue->line); n != NULL;
+    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL;
          n = tree_next(n)) {
-        struct seat *seat = seat_of(CONTAINER_OF(n, struct session, in_line));
-        if (!seat->has_no_time || seat->is_awaited == is_awaiting)
+        struct consumer *consumer =
+            consumer_of(CONTAINER_OF(n, struct session, in_session_order));
+        if (!consumer->has_no_time || consumer->is_awaited == is_awaiting)
             continue;
-        seat->is_awaited = is_awaiting;
+        consumer->is_awaited = is_awaiting;
         if (is_awaiting)
-            tree_remove(&part->saved, &seat->in_saved);
+            tree_remove(&lq->saved, &consumer->in_saved);
         else
-            tree_insert(&part->saved, &seat->in_saved);
+            tree_insert(&lq->saved, &consumer->in_saved);
     }
-    sessions_schedule(b, part);
+    sessions_schedule(b, lq);
 }
 
 /* Out of the line of those with room, and away from its connection. */
 static void
-seat_leave(struct seat *seat)
+consumer_leave(struct consumer *consumer)
 {
-    if (tree_is_linked(&seat->in_room))
-        tree_remove(&seat->part->room, &seat->in_room);
-    if (list_is_linked(&seat->in_draining))
-        list_remove(&seat->in_draining);
-    seat->next_emit = NULL;
-    seat->is_replay = false;
-    if (seat->client != NULL)
-        seat->client->seat = NULL;
-    seat->client = NULL;
+    if (tree_is_linked(&consumer->in_ready))
+        tree_remove(&consumer->lq->ready_consumers, &consumer->in_ready);
+    if (list_is_linked(&consumer->in_draining))
+        list_remove(&consumer->in_draining);
+    consumer->next_emit = NULL;
+    consumer->is_replay = false;
+    if (consumer->client != NULL)
+        consumer->client->consumer = NULL;
+    consumer->client = NULL;
 }
 
 static bool
 holds_volatile(const struct session *x)
 {
-    LIST_FOREACH (node, &x->held) {
-        if (CONTAINER_OF(node, struct message, in_held)->fields.durability == 0)
+    LIST_FOREACH (node, &x->unacked) {
+        if (CONTAINER_OF(node, struct message, in_unacked)->fields.durability == 0)
             return true;
     }
     return false;
@@ -201,13 +202,13 @@ return_all_unseen(struct broker *b, const struct session *x)
 {
     if (!x->is_link && x->queue->settings[SETTING_MAX_DELIVERIES] == 0)
         return;
-    uint64_t order = x->queue->next_order + x->held_count;
-    LIST_FOREACH_SAFE (node, &x->held) {
-        struct message *m = CONTAINER_OF(node, struct message, in_held);
+    uint64_t order = x->queue->next_order + x->unacked_count;
+    LIST_FOREACH_SAFE (node, &x->unacked) {
+        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
         if (m->is_unseen && x->is_link)
-            return_to_place(b, m);
+            requeue_in_place(b, m);
         else if (m->is_unseen)
-            return_unseen(b, m, order++);
+            requeue_unseen(b, m, order++);
     }
 }
 
@@ -216,111 +217,113 @@ return_all_unseen(struct broker *b, const struct session *x)
  * its way, and nobody else is to acknowledge one before that: they wait for the record.
  */
 static void
-seat_end(struct broker *b, struct seat *seat, enum record_type type)
+consumer_end(struct broker *b, struct consumer *consumer, enum record_type type)
 {
-    struct session *x = seat->session;
-    struct part *part = seat->part;
-    assert(!tree_is_linked(&seat->in_room) && !tree_is_linked(&seat->in_saved));
-    uint64_t stamp_ms = batch_begin_now(b, false);
-    struct returning how = returns_begin(b, part->queue, stamp_ms);
-    b->released += 1 + x->held_count;
+    struct session *x = consumer->session;
+    struct leader_queue *lq = consumer->lq;
+    assert(!tree_is_linked(&consumer->in_ready) &&
+           !tree_is_linked(&consumer->in_saved));
+    uint64_t timestamp_ms = batch_begin_now(b, false);
+    struct requeue how = requeue_begin(b, lq->queue, timestamp_ms);
+    b->released += 1 + x->unacked_count;
     return_all_unseen(b, x);
-    part->queue->totals.returned += x->held_count;
+    lq->queue->totals.requeued += x->unacked_count;
     struct record_session fields = {
         .session = x->number,
         .order = how.order,
         .dead_order = how.dead_order,
     };
     if (holds_volatile(x))
-        b->volatile_tag = batch_open_number(b);
+        b->volatile_batch = batch_open_number(b);
     x->leader = NULL;
-    mem_free(seat);
+    mem_free(consumer);
     if (type == RECORD_SESSION_CLOSE)
         session_close(b->state, x, &how);
     else
         session_end(b->state, x, &how);
-    returns_end(part->queue, &how);
-    batch_add_session(b, part, type, &fields);
+    requeue_end(lq->queue, &how);
+    batch_add_session(b, lq, type, &fields);
 }
 
 void
-session_finish(struct broker *b, struct seat *seat)
+session_finish(struct broker *b, struct consumer *consumer)
 {
-    struct part *part = seat->part;
-    if (tree_is_linked(&seat->in_saved))
-        tree_remove(&part->saved, &seat->in_saved);
-    seat_leave(seat);
-    seat_end(b, seat, RECORD_SESSION_CLOSE);
-    sessions_schedule(b, part);
+    struct leader_queue *lq = consumer->lq;
+    if (tree_is_linked(&consumer->in_saved))
+        tree_remove(&lq->saved, &consumer->in_saved);
+    consumer_leave(consumer);
+    consumer_end(b, consumer, RECORD_SESSION_CLOSE);
+    sessions_schedule(b, lq);
 }
 
 void
 session_logout(struct broker *b, struct client *c)
 {
-    struct seat *seat = c->seat;
-    seat_leave(seat);
-    seat_end(b, seat, RECORD_SESSION_END);
+    struct consumer *consumer = c->consumer;
+    consumer_leave(consumer);
+    consumer_end(b, consumer, RECORD_SESSION_END);
 }
 
 /* Which of its messages the subscriber has whole. */
 static void
 note_sent(const struct session *x, uint64_t frames_sent)
 {
-    LIST_FOREACH (node, &x->held) {
-        struct message *m = CONTAINER_OF(node, struct message, in_held);
-        if (m->sent_mark != 0 && m->sent_mark <= frames_sent)
+    LIST_FOREACH (node, &x->unacked) {
+        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if (m->sent_seq != 0 && m->sent_seq <= frames_sent)
             m->was_sent = true;
     }
 }
 
 static void
-seat_save(struct broker *b, struct seat *seat)
+consumer_save(struct broker *b, struct consumer *consumer)
 {
-    uint64_t stamp_ms = batch_begin_now(b, false);
-    session_save(b->state, seat->session, stamp_ms);
-    struct record_session fields = {.session = seat->session->number};
-    batch_add_session(b, seat->part, RECORD_SESSION_SAVE, &fields);
-    seat->has_no_time = seat->session->is_link;
-    tree_insert(&seat->part->saved, &seat->in_saved);
-    sessions_schedule(b, seat->part);
+    uint64_t timestamp_ms = batch_begin_now(b, false);
+    session_save(b->state, consumer->session, timestamp_ms);
+    struct record_session fields = {.session = consumer->session->number};
+    batch_add_session(b, consumer->lq, RECORD_SESSION_SAVE, &fields);
+    consumer->has_no_time = consumer->session->is_link;
+    tree_insert(&consumer->lq->saved, &consumer->in_saved);
+    sessions_schedule(b, consumer->lq);
 }
 
 void
 session_end_link(struct broker *b, struct client *c)
 {
-    struct seat *seat = c->seat;
-    seat_leave(seat);
-    if (b->released < TURN_RELEASE || seat->session->held_count == 0)
-        seat_end(b, seat, RECORD_SESSION_END);
+    struct consumer *consumer = c->consumer;
+    consumer_leave(consumer);
+    if (b->released < TICK_RELEASES_MAX || consumer->session->unacked_count == 0)
+        consumer_end(b, consumer, RECORD_SESSION_END);
     else
-        seat_save(b, seat);
+        consumer_save(b, consumer);
 }
 
 void
 session_drop(struct broker *b, struct client *c)
 {
-    struct seat *seat = c->seat;
-    struct session *x = seat->session;
+    struct consumer *consumer = c->consumer;
+    struct session *x = consumer->session;
     const struct queue *q = x->queue;
     note_sent(x, c->frames_sent);
-    seat_leave(seat);
-    bool has_room = q->counts.saved_sessions < q->settings[SETTING_MAX_TASKS];
-    if (x->held_count == 0 && !(x->has_received && has_room))
-        seat_end(b, seat, RECORD_SESSION_END);
+    consumer_leave(consumer);
+    bool has_capacity = q->counts.saved_sessions < q->settings[SETTING_MAX_TASKS];
+    if (x->unacked_count == 0 && !(x->has_received && has_capacity))
+        consumer_end(b, consumer, RECORD_SESSION_END);
     else
-        seat_save(b, seat);
+        consumer_save(b, consumer);
 }
 
 void
-sessions_expire(struct broker *b, struct part *part)
+sessions_expire(struct broker *b, struct leader_queue *lq)
 {
     struct tree_node *first;
-    while (b->released < TURN_RELEASE && (first = tree_first(&part->saved)) != NULL) {
-        struct seat *seat = CONTAINER_OF(first, struct seat, in_saved);
-        if (session_deadline_ms(seat->session) > b->clock.time_ms)
+    while (b->released < TICK_RELEASES_MAX &&
+           (first = tree_first(&lq->saved)) != NULL) {
+        struct consumer *consumer = CONTAINER_OF(first, struct consumer, in_saved);
+        if (session_deadline_ms(consumer->session) > b->clock.time_ms)
             break;
-        tree_remove(&part->saved, first);
-        seat_end(b, seat, RECORD_SESSION_END);
+        tree_remove(&lq->saved, first);
+        consumer_end(b, consumer, RECORD_SESSION_END);
     }
-    sessions_schedule(b, part);
+    sessions_schedule(b, lq);
 }

@@ -7,11 +7,13 @@
 struct broker;
 struct client;
 struct message;
-struct part;
+struct leader_queue;
 
 /* m, which is held or was leased, is done, or rejected. Gives what that rests on. */
-uint64_t
-settle_message(struct broker *b, struct part *part, struct message *m, bool is_ack);
+uint64_t settle_message(struct broker *b,
+                        struct leader_queue *lq,
+                        struct message *m,
+                        bool is_ack);
 void settle_handle(struct broker *b, struct client *c, struct request *r);
 void capacity_handle(struct broker *b, struct client *c, struct request *r);
 void logout_handle(struct broker *b, struct client *c, struct request *r);

@@ -11,105 +11,108 @@
 #include <assert.h>
 #include <string.h>
 
-#define USAGE_HELD   4   /* the column that is not a sum */
-#define DAYS_OF_YEAR 366 /* rows are kept rather a little longer */
-#define ROWS_FIRST   64
-#define MISSED_MS    10000 /* a row that should have been made within this is made */
+#define USAGE_IN_FLIGHT 4   /* the column that is not a sum */
+#define DAYS_OF_YEAR    366 /* rows are kept rather a little longer */
+#define ROWS_FIRST      64
+#define MISSED_MS       10000 /* a row that should have been made within this is made */
 
 void
-part_live(const struct broker *b,
-          const struct part *part,
-          uint64_t columns[STATS_COLUMNS])
+leader_queue_live(const struct broker *b,
+                  const struct leader_queue *lq,
+                  uint64_t columns[STATS_COLUMNS])
 {
-    const struct queue_counts *counts = &part->queue->counts;
-    const uint64_t *logged_in = part->logged_in[QUEUE_DISTRIBUTE];
+    const struct queue_counts *counts = &lq->queue->counts;
+    const uint64_t *logged_in = lq->logged_in[QUEUE_DISTRIBUTE];
     columns[STATS_MESSAGES] = counts->messages;
     columns[STATS_PUBLISHERS] = logged_in[ROLE_PUBLISHER];
     columns[STATS_SUBSCRIBERS] = logged_in[ROLE_SUBSCRIBER];
     columns[STATS_SAVED_SESSIONS] = counts->saved_sessions;
     columns[STATS_ADMINS] = logged_in[ROLE_ADMIN];
-    columns[STATS_HELD] = counts->held;
-    columns[STATS_DEAD] = dead_letters_count(b->state, part->queue);
-    columns[STATS_DELAYED] = part->delayed;
+    columns[STATS_IN_FLIGHT] = counts->in_flight;
+    columns[STATS_DEAD] = dead_letters_count(b->state, lq->queue);
+    columns[STATS_DELAYED] = lq->delayed;
     columns[STATS_DURABLE] = counts->durable;
 }
 
 static uint64_t
-period_secs(const struct part *part, enum setting_id id)
+period_secs(const struct leader_queue *lq, enum setting_id id)
 {
-    uint64_t secs = part->queue->settings[id];
+    uint64_t secs = lq->queue->settings[id];
     return secs > 0 ? secs : 1;
 }
 
 static void
-schedule(struct broker *b, struct part *part, enum timer_kind kind, enum setting_id id)
+schedule(struct broker *b,
+         struct leader_queue *lq,
+         enum timer_kind kind,
+         enum setting_id id)
 {
-    uint64_t period_ms = 1000 * period_secs(part, id);
+    uint64_t period_ms = 1000 * period_secs(lq, id);
     uint64_t next = b->clock.time_ms / period_ms + 1;
-    timer_set(b, &part->timers[kind], next * period_ms);
+    timer_set(b, &lq->timers[kind], next * period_ms);
 }
 
 void
-stats_schedule(struct broker *b, struct part *part)
+stats_schedule(struct broker *b, struct leader_queue *lq)
 {
-    schedule(b, part, TIMER_STATS, SETTING_STATS_FREQUENCY_SECS);
-    schedule(b, part, TIMER_USAGE, SETTING_USAGE_FREQUENCY_SECS);
+    schedule(b, lq, TIMER_STATS, SETTING_STATS_FREQUENCY_SECS);
+    schedule(b, lq, TIMER_USAGE, SETTING_USAGE_FREQUENCY_SECS);
 }
 
 static bool
 is_missing(const struct broker *b,
-           const struct part *part,
-           const struct history *rows,
+           const struct leader_queue *lq,
+           const struct stats_history *rows,
            enum setting_id id)
 {
-    uint64_t period_ms = 1000 * period_secs(part, id);
-    uint64_t last_ms = 1000 * history_last_secs(rows);
-    if (last_ms < part->queue->created_ms)
-        last_ms = part->queue->created_ms;
+    uint64_t period_ms = 1000 * period_secs(lq, id);
+    uint64_t last_ms = 1000 * stats_history_last_secs(rows);
+    if (last_ms < lq->queue->created_ms)
+        last_ms = lq->queue->created_ms;
     return b->clock.time_ms % period_ms < MISSED_MS &&
            last_ms / period_ms < b->clock.time_ms / period_ms;
 }
 
 void
-stats_begin(struct broker *b, struct part *part)
+stats_begin(struct broker *b, struct leader_queue *lq)
 {
-    const struct queue *q = part->queue;
-    stats_schedule(b, part);
-    if (is_missing(b, part, q->stats, SETTING_STATS_FREQUENCY_SECS))
-        timer_set(b, &part->timers[TIMER_STATS], b->clock.time_ms);
-    if (is_missing(b, part, q->usage, SETTING_USAGE_FREQUENCY_SECS))
-        timer_set(b, &part->timers[TIMER_USAGE], b->clock.time_ms);
+    const struct queue *q = lq->queue;
+    stats_schedule(b, lq);
+    if (is_missing(b, lq, q->stats, SETTING_STATS_FREQUENCY_SECS))
+        timer_set(b, &lq->timers[TIMER_STATS], b->clock.time_ms);
+    if (is_missing(b, lq, q->usage, SETTING_USAGE_FREQUENCY_SECS))
+        timer_set(b, &lq->timers[TIMER_USAGE], b->clock.time_ms);
 }
 
 /* The last multiple of the period. */
 static uint64_t
-row_time(struct broker *b, const struct part *part, enum setting_id id)
+row_time(struct broker *b, const struct leader_queue *lq, enum setting_id id)
 {
-    uint64_t period = period_secs(part, id);
+    uint64_t period = period_secs(lq, id);
     return b->clock.time_ms / 1000 / period * period;
 }
 
 static void
 add(struct broker *b, const struct record *record)
 {
-    uint64_t stamp_ms = batch_begin_now(b, false);
-    state_apply_record(b->state, record, stamp_ms);
+    uint64_t timestamp_ms = batch_begin_now(b, false);
+    state_apply_record(b->state, record, timestamp_ms);
     batch_add(b, NULL, record); /* not the queue's usage: else it would never be idle */
 }
 
 /* Once a day: days that are older than the retention go, if there can be any. */
 static void
-trim(struct broker *b, struct part *part, bool is_usage)
+trim(struct broker *b, struct leader_queue *lq, bool is_usage)
 {
-    const struct queue *q = part->queue;
+    const struct queue *q = lq->queue;
     uint64_t today = b->clock.time_ms / STATS_DAY_MS;
     uint64_t years = q->settings[is_usage ? SETTING_USAGE_RETENTION_YRS
                                           : SETTING_STATS_RETENTION_YRS];
     uint64_t kept_days = years * DAYS_OF_YEAR;
     uint64_t first_day = q->created_ms / STATS_DAY_MS;
-    if (part->trimmed_day[is_usage] == today || today <= first_day + kept_days)
+    if (lq->trimmed_day[is_usage] == today || today <= first_day + kept_days)
         return;
-    part->trimmed_day[is_usage] = today;
+    lq->trimmed_day[is_usage] = today;
     struct record record;
     record.type = RECORD_HISTORY_TRIM;
     record.queue = q->number;
@@ -121,11 +124,11 @@ trim(struct broker *b, struct part *part, bool is_usage)
 /* Those of all queues are due at the same second: some now, the others in the turns of
  * the next milliseconds. */
 static bool
-has_turn(struct broker *b, struct part *part, enum timer_kind kind)
+has_turn(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
 {
-    uint32_t ahead = b->rows++ / TURN_ROWS;
+    uint32_t ahead = b->rows++ / TICK_ROWS_MAX;
     if (ahead > 0)
-        timer_set(b, &part->timers[kind], b->clock.time_ms + ahead);
+        timer_set(b, &lq->timers[kind], b->clock.time_ms + ahead);
     return ahead == 0;
 }
 
@@ -141,47 +144,47 @@ is_zero(const uint64_t *columns, uint32_t count)
 /* A queue that nobody uses says so once, and then no more: who reads its rows finds the
  * others by that (collect_idle()). So ten thousand such queues do not grow. */
 static bool
-is_idle(const struct history *rows, const uint64_t *columns, uint32_t count)
+is_idle(const struct stats_history *rows, const uint64_t *columns, uint32_t count)
 {
-    const struct history_row last = history_row_before(rows, UINT64_MAX);
+    const struct stats_history_row last = stats_history_row_before(rows, UINT64_MAX);
     return last.at_secs != 0 && is_zero(last.columns, count) && is_zero(columns, count);
 }
 
 void
-stats_row(struct broker *b, struct part *part)
+stats_row(struct broker *b, struct leader_queue *lq)
 {
-    if (!has_turn(b, part, TIMER_STATS))
+    if (!has_turn(b, lq, TIMER_STATS))
         return;
     struct record record;
     record.type = RECORD_STATS_ROW;
-    record.queue = part->queue->number;
-    record.stats.at_secs = row_time(b, part, SETTING_STATS_FREQUENCY_SECS);
-    part_live(b, part, record.stats.columns);
-    if (!is_idle(part->queue->stats, record.stats.columns, STATS_COLUMNS))
+    record.queue = lq->queue->number;
+    record.stats.at_secs = row_time(b, lq, SETTING_STATS_FREQUENCY_SECS);
+    leader_queue_live(b, lq, record.stats.columns);
+    if (!is_idle(lq->queue->stats, record.stats.columns, STATS_COLUMNS))
         add(b, &record);
-    trim(b, part, false);
-    schedule(b, part, TIMER_STATS, SETTING_STATS_FREQUENCY_SECS);
+    trim(b, lq, false);
+    schedule(b, lq, TIMER_STATS, SETTING_STATS_FREQUENCY_SECS);
 }
 
 void
-usage_row(struct broker *b, struct part *part)
+usage_row(struct broker *b, struct leader_queue *lq)
 {
-    if (!has_turn(b, part, TIMER_USAGE))
+    if (!has_turn(b, lq, TIMER_USAGE))
         return;
     struct record record;
     record.type = RECORD_USAGE_ROW;
-    record.queue = part->queue->number;
+    record.queue = lq->queue->number;
     record.usage = (struct record_usage_row){
-        .at_secs = row_time(b, part, SETTING_USAGE_FREQUENCY_SECS),
-        .columns = {part->net_sent, part->net_received, part->written, 0,
-                    part->queue->counts.memory_bytes},
+        .at_secs = row_time(b, lq, SETTING_USAGE_FREQUENCY_SECS),
+        .columns = {lq->net_sent, lq->net_received, lq->written, 0,
+                    lq->queue->counts.memory_bytes},
         .has_ipv4 = b->has_ipv4,
     };
-    part->net_sent = part->net_received = part->written = 0;
-    if (!is_idle(part->queue->usage, record.usage.columns, USAGE_COLUMNS))
+    lq->net_sent = lq->net_received = lq->written = 0;
+    if (!is_idle(lq->queue->usage, record.usage.columns, USAGE_COLUMNS))
         add(b, &record);
-    trim(b, part, true);
-    schedule(b, part, TIMER_USAGE, SETTING_USAGE_FREQUENCY_SECS);
+    trim(b, lq, true);
+    schedule(b, lq, TIMER_USAGE, SETTING_USAGE_FREQUENCY_SECS);
 }
 
 void
@@ -190,8 +193,8 @@ broker_add_usage(struct broker *b, uint32_t queue, uint64_t sent, uint64_t recei
     const struct queue *q = b->is_leading ? state_queue(b->state, queue) : NULL;
     if (q == NULL)
         return;
-    part_of(q)->net_sent += sent;
-    part_of(q)->net_received += received;
+    leader_queue_of(q)->net_sent += sent;
+    leader_queue_of(q)->net_received += received;
 }
 
 void
@@ -199,14 +202,14 @@ broker_queue_live(const struct broker *b,
                   const struct queue *q,
                   struct queue_live *ret_live)
 {
-    struct part nobody = {.queue = (struct queue *)(uintptr_t)q};
-    const struct part *part = b->is_leading ? part_of(q) : &nobody;
-    part_live(b, part, ret_live->columns);
-    ret_live->copy_publishers = part->logged_in[QUEUE_COPY][ROLE_PUBLISHER];
-    ret_live->copy_subscribers = part->logged_in[QUEUE_COPY][ROLE_SUBSCRIBER];
-    ret_live->tasks = part->tasks;
-    ret_live->polls = part->poll_count;
-    ret_live->with_room = part->room.count;
+    struct leader_queue nobody = {.queue = (struct queue *)(uintptr_t)q};
+    const struct leader_queue *lq = b->is_leading ? leader_queue_of(q) : &nobody;
+    leader_queue_live(b, lq, ret_live->columns);
+    ret_live->copy_publishers = lq->logged_in[QUEUE_COPY][ROLE_PUBLISHER];
+    ret_live->copy_subscribers = lq->logged_in[QUEUE_COPY][ROLE_SUBSCRIBER];
+    ret_live->tasks = lq->tasks;
+    ret_live->polls = lq->poll_count;
+    ret_live->ready_consumers = lq->ready_consumers.count;
 }
 
 uint64_t
@@ -217,18 +220,18 @@ broker_refusals(const struct broker *b, unsigned code)
 }
 
 struct collector {
-    struct history_view *rows;
+    struct stats_row_view *rows;
     uint32_t count;
     uint32_t capacity;
     uint32_t columns;
     bool is_failed;
-    uint64_t period_secs;    /* interval between rows */
-    uint64_t first_secs;     /* of the day */
-    struct history_row last; /* the row before */
+    uint64_t period_secs;          /* interval between rows */
+    uint64_t first_secs;           /* of the day */
+    struct stats_history_row last; /* the row before */
 };
 
 static void
-collect(struct collector *to, const struct history_row *row)
+collect(struct collector *to, const struct stats_history_row *row)
 {
     if (to->is_failed)
         return;
@@ -242,8 +245,8 @@ collect(struct collector *to, const struct history_row *row)
         to->rows = rows;
         to->capacity = capacity;
     }
-    struct history_view *view = &to->rows[to->count++];
-    *view = (struct history_view){.at_secs = row->at_secs};
+    struct stats_row_view *view = &to->rows[to->count++];
+    *view = (struct stats_row_view){.at_secs = row->at_secs};
     for (uint32_t i = 0; i < to->columns; i++)
         view->columns[i] = row->columns[i];
     if (to->columns == USAGE_COLUMNS)
@@ -254,7 +257,7 @@ collect(struct collector *to, const struct history_row *row)
 static void
 collect_idle(struct collector *to, uint64_t before_secs)
 {
-    struct history_row row = to->last;
+    struct stats_history_row row = to->last;
     uint64_t from_secs =
         row.at_secs + 1 > to->first_secs ? row.at_secs + 1 : to->first_secs;
     if (row.at_secs == 0 || !is_zero(row.columns, to->columns))
@@ -265,7 +268,7 @@ collect_idle(struct collector *to, uint64_t before_secs)
 }
 
 static void
-collect_row(void *ctx, const struct history_row *row)
+collect_row(void *ctx, const struct stats_history_row *row)
 {
     struct collector *to = ctx;
     collect_idle(to, row->at_secs);
@@ -275,25 +278,25 @@ collect_row(void *ctx, const struct history_row *row)
 
 enum status
 stats_read(const struct broker *b,
-           const struct part *part,
+           const struct leader_queue *lq,
            bool is_usage,
            uint64_t day,
-           struct history_view **ret_rows,
+           struct stats_row_view **ret_rows,
            uint32_t *ret_count)
 {
-    const struct queue *q = part->queue;
-    const struct history *rows = is_usage ? q->usage : q->stats;
+    const struct queue *q = lq->queue;
+    const struct stats_history *rows = is_usage ? q->usage : q->stats;
     uint64_t day_secs = STATS_DAY_MS / 1000;
     uint64_t end_secs = (day + 1) * day_secs;
     uint64_t now_secs = b->clock.time_ms / 1000;
     struct collector to = {
         .columns = is_usage ? USAGE_COLUMNS : STATS_COLUMNS,
         .first_secs = day * day_secs,
-        .last = history_row_before(rows, day),
-        .period_secs = period_secs(part, is_usage ? SETTING_USAGE_FREQUENCY_SECS
-                                                  : SETTING_STATS_FREQUENCY_SECS),
+        .last = stats_history_row_before(rows, day),
+        .period_secs = period_secs(lq, is_usage ? SETTING_USAGE_FREQUENCY_SECS
+                                                : SETTING_STATS_FREQUENCY_SECS),
     };
-    history_day(rows, day, collect_row, &to);
+    stats_history_day(rows, day, collect_row, &to);
     collect_idle(&to, end_secs <= now_secs ? end_secs : now_secs + 1);
     if (to.is_failed) {
         mem_free(to.rows);
@@ -304,17 +307,17 @@ stats_read(const struct broker *b,
     return ST_OK;
 }
 
-struct history_view
-stats_summary(const struct history_view *rows, uint32_t count, bool is_usage)
+struct stats_row_view
+stats_summary(const struct stats_row_view *rows, uint32_t count, bool is_usage)
 {
     assert(count > 0);
-    struct history_view sum = {.has_ipv4 = rows[count - 1].has_ipv4};
+    struct stats_row_view sum = {.has_ipv4 = rows[count - 1].has_ipv4};
     for (uint32_t row = 0; row < count; row++) {
         for (uint32_t i = 0; i < STATS_COLUMNS; i++)
             sum.columns[i] += rows[row].columns[i];
     }
     for (uint32_t i = 0; i < STATS_COLUMNS; i++) {
-        if (!is_usage || i == USAGE_HELD)
+        if (!is_usage || i == USAGE_IN_FLIGHT)
             sum.columns[i] = (sum.columns[i] + count / 2) / count;
     }
     return sum;

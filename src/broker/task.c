@@ -23,133 +23,139 @@
 #define COMMIT_AGAIN_MS 2
 #define ROOM_AGAIN_MS   100
 
-struct runner {
+struct task_runner {
     struct timer timer;
-    struct part *part;
-    enum run_kind kind;
+    struct leader_queue *lq;
+    enum task_kind kind;
     struct uuid seen;  /* it has looked up to here */
     uint64_t batch;    /* of its last step */
     uint64_t going_ms; /* when it got on last */
     bool has_strays;   /* it passed over messages that have nowhere to go */
-    struct feeder feeder;
+    struct backfill backfill;
 };
 
 /* What a step has done so far. */
 struct step {
     struct bytes moves;
     uint32_t moved;
-    uint32_t most;
-    struct message *only;     /* of struct run_spec */
+    uint32_t max;
+    struct message *only;     /* of struct task_spec */
     const struct slice *text; /* the same */
-    uint64_t stamp_ms;
+    uint64_t timestamp_ms;
     unsigned no_room; /* the failure at which it stopped, or 0 */
 };
 
 static uint32_t
-step_messages(const struct queue_run *run)
+step_messages(const struct queue_task *task)
 {
-    uint32_t share = (run->rate - 1) / STEPS_A_SECOND + 1;
-    return run->rate == 0 || share > RUN_STEP_MESSAGES ? RUN_STEP_MESSAGES : share;
+    uint32_t share = (task->rate - 1) / STEPS_A_SECOND + 1;
+    return task->rate == 0 || share > TASK_STEP_MESSAGES ? TASK_STEP_MESSAGES : share;
 }
 
 /* The time that so many messages take at the run's rate. */
 static uint64_t
-share_ms(const struct queue_run *run, uint64_t messages)
+share_ms(const struct queue_task *task, uint64_t messages)
 {
-    return run->rate == 0 ? 0 : (1000 * messages + run->rate - 1) / run->rate;
+    return task->rate == 0 ? 0 : (1000 * messages + task->rate - 1) / task->rate;
 }
 
 static void
-runner_new(struct broker *b, struct part *part, const struct queue_run *run)
+task_runner_new(struct broker *b,
+                struct leader_queue *lq,
+                const struct queue_task *task)
 {
-    struct runner *runner = mem_calloc(1, sizeof *runner);
-    assert(part->runners[run->kind] == NULL);
-    part->runners[run->kind] = runner;
-    runner->timer.kind = TIMER_RUN;
-    runner->timer.owner = runner;
-    runner->part = part;
-    runner->kind = run->kind;
-    runner->feeder = (struct feeder){
-        .part = part, .timer = &runner->timer, .going_ms = b->clock.time_ms};
-    runner->going_ms = b->clock.time_ms;
-    timer_set(b, &runner->timer, b->clock.time_ms + share_ms(run, step_messages(run)));
+    struct task_runner *task_runner = mem_calloc(1, sizeof *task_runner);
+    assert(lq->task_runners[task->kind] == NULL);
+    lq->task_runners[task->kind] = task_runner;
+    task_runner->timer.kind = TIMER_TASK;
+    task_runner->timer.owner = task_runner;
+    task_runner->lq = lq;
+    task_runner->kind = task->kind;
+    task_runner->backfill = (struct backfill){
+        .lq = lq, .timer = &task_runner->timer, .progress_ms = b->clock.time_ms};
+    task_runner->going_ms = b->clock.time_ms;
+    timer_set(b, &task_runner->timer,
+              b->clock.time_ms + share_ms(task, step_messages(task)));
 }
 
 static void
-runner_free(struct broker *b, struct runner *runner)
+task_runner_free(struct broker *b, struct task_runner *task_runner)
 {
-    if (runner == NULL)
+    if (task_runner == NULL)
         return;
-    timer_cancel(b, &runner->timer);
-    feeder_fini(&runner->feeder);
-    runner->part->runners[runner->kind] = NULL;
-    mem_free(runner);
+    timer_cancel(b, &task_runner->timer);
+    backfill_fini(&task_runner->backfill);
+    task_runner->lq->task_runners[task_runner->kind] = NULL;
+    mem_free(task_runner);
 }
 
 void
-runners_begin(struct broker *b, struct part *part)
+task_runners_begin(struct broker *b, struct leader_queue *lq)
 {
-    for (enum run_kind kind = 0; kind < RUN_KINDS; kind++) {
-        const struct queue_run *run = run_running(part->queue, kind);
-        if (run != NULL)
-            runner_new(b, part, run);
+    for (enum task_kind kind = 0; kind < TASK_KINDS; kind++) {
+        const struct queue_task *task = task_running(lq->queue, kind);
+        if (task != NULL)
+            task_runner_new(b, lq, task);
     }
 }
 
 void
-runners_drop(struct broker *b, struct part *part)
+task_runners_drop(struct broker *b, struct leader_queue *lq)
 {
-    for (enum run_kind kind = 0; kind < RUN_KINDS; kind++)
-        runner_free(b, part->runners[kind]);
+    for (enum task_kind kind = 0; kind < TASK_KINDS; kind++)
+        task_runner_free(b, lq->task_runners[kind]);
 }
 
 /* --- End --- */
 
 static void
-decide(struct broker *b, struct part *part, const struct queue_run *run)
+decide(struct broker *b, struct leader_queue *lq, const struct queue_task *task)
 {
     struct record record;
-    record.type = RECORD_RUN_SET;
-    record.queue = part->queue->number;
-    record.run = *run;
+    record.type = RECORD_TASK_SET;
+    record.queue = lq->queue->number;
+    record.task = *task;
     batch_begin_now(b, true); /* what dies from here on has no earlier stamp */
-    run_set(b->state, part->queue, run);
-    batch_add(b, part, &record);
+    task_set(b->state, lq->queue, task);
+    batch_add(b, lq, &record);
 }
 
 static void
-end(struct broker *b, struct runner *runner, enum run_state state, unsigned failure)
+end(struct broker *b,
+    struct task_runner *task_runner,
+    enum task_state state,
+    unsigned failure)
 {
-    struct queue *q = runner->part->queue;
-    struct queue_run run = *run_running(q, runner->kind);
-    run.state = state;
-    run.failure = (uint16_t)failure;
-    run.ended_ms = b->clock.time_ms;
-    if (state == RUN_FINISHED && run_is_replay(run.kind))
-        run.total = run.moved;
-    q->totals.runs_failed += state == RUN_FAILED;
-    decide(b, runner->part, &run);
-    audit_run(b, runner->part->queue, &run, false);
-    runner_free(b, runner);
+    struct queue *q = task_runner->lq->queue;
+    struct queue_task task = *task_running(q, task_runner->kind);
+    task.state = state;
+    task.failure = (uint16_t)failure;
+    task.ended_ms = b->clock.time_ms;
+    if (state == TASK_FINISHED && task_is_replay(task.kind))
+        task.total = task.moved;
+    q->totals.tasks_failed += state == TASK_FAILED;
+    decide(b, task_runner->lq, &task);
+    audit_task(b, task_runner->lq->queue, &task, false);
+    task_runner_free(b, task_runner);
 }
 
 unsigned
-broker_cancel_run(struct broker *b, const struct queue *q, const struct uuid *id)
+broker_cancel_task(struct broker *b, const struct queue *q, const struct uuid *id)
 {
     assert(b->is_leading);
-    const struct queue_run *run = run_by_id(q, id);
-    if (run == NULL || run->state != RUN_RUNNING)
-        return FAILURE_NO_RUN;
-    end(b, part_of(q)->runners[run->kind], RUN_CANCELLED, 0);
+    const struct queue_task *task = task_by_id(q, id);
+    if (task == NULL || task->state != TASK_RUNNING)
+        return FAILURE_NO_TASK;
+    end(b, leader_queue_of(q)->task_runners[task->kind], TASK_CANCELLED, 0);
     return 0;
 }
 
 void
-runners_cancel(struct broker *b, struct part *part)
+task_runners_cancel(struct broker *b, struct leader_queue *lq)
 {
-    for (enum run_kind kind = 0; kind < RUN_KINDS; kind++)
-        if (part->runners[kind] != NULL)
-            end(b, part->runners[kind], RUN_CANCELLED, 0);
+    for (enum task_kind kind = 0; kind < TASK_KINDS; kind++)
+        if (lq->task_runners[kind] != NULL)
+            end(b, lq->task_runners[kind], TASK_CANCELLED, 0);
 }
 
 /* --- Steps --- */
@@ -158,7 +164,7 @@ static unsigned
 check_room(const struct broker *b, const struct message *m, const struct queue *to)
 {
     if (b->is_full)
-        return FAILURE_NO_ROOM;
+        return FAILURE_NO_DISK_SPACE;
     bool is_full = to->counts.messages >= to->settings[SETTING_MAX_MESSAGES] ||
                    to->counts.memory_bytes + message_cost_bytes(m) >
                        to->settings[SETTING_MAX_MESSAGES_MEMORY];
@@ -171,144 +177,155 @@ static void
 move(struct broker *b, struct message *m, struct queue *to, struct step *step)
 {
     if (step->moved++ == 0)
-        step->stamp_ms = batch_begin_now(b, true);
-    run_move_encode(&step->moves, &m->id, to->next_order);
-    delay_message_leaves(part_of(m->queue), m);
-    message_redrive(b->state, m, to, to->next_order, step->stamp_ms);
-    dispatch_soon(b, part_of(to));
+        step->timestamp_ms = batch_begin_now(b, true);
+    task_move_encode(&step->moves, &m->id, to->next_order);
+    delay_message_leaves(leader_queue_of(m->queue), m);
+    message_redrive(b->state, m, to, to->next_order, step->timestamp_ms);
+    dispatch_soon(b, leader_queue_of(to));
 }
 
 /* True: it has seen the last message. */
 static bool
 walk(struct broker *b,
-     struct runner *runner,
-     const struct queue_run *run,
+     struct task_runner *task_runner,
+     const struct queue_task *task,
      struct step *step)
 {
-    const struct queue *q = runner->part->queue;
-    const struct queue *from = run_source(b->state, q, run->kind);
+    const struct queue *q = task_runner->lq->queue;
+    const struct queue *from = task_source(b->state, q, task->kind);
     const struct tree *ids =
-        run->kind == RUN_REDRIVE && from == q ? &q->dead : &from->messages;
+        task->kind == TASK_REDRIVE && from == q ? &q->dead : &from->messages;
     struct tree_node *next = step->only != NULL
                                  ? &step->only->in_ids
-                                 : message_ids_lower(ids, &runner->seen, true);
-    for (int looked = 0; next != NULL && looked < LIMIT_SWEEP_MESSAGES; looked++) {
+                                 : message_ids_lower(ids, &task_runner->seen, true);
+    for (int scanned = 0; next != NULL && scanned < LIMIT_BULK_MESSAGES; scanned++) {
         struct message *m = CONTAINER_OF(next, struct message, in_ids);
-        bool is_taken = run_takes(run, m) && !message_is_expired(m, b->clock.time_ms) &&
-                        (from == q || m->given.origin == q->number) &&
-                        trail_has_text(m, step->text);
-        struct queue *to = is_taken ? run_destination(b->state, run, m) : NULL;
+        bool is_taken = task_matches(task, m) &&
+                        !message_is_expired(m, b->clock.time_ms) &&
+                        (from == q || m->delivery.source_queue == q->number) &&
+                        msg_history_has_text(m, step->text);
+        struct queue *to = is_taken ? task_destination(b->state, task, m) : NULL;
         next = step->only != NULL ? NULL : tree_next(next);
         if (to != NULL) {
             step->no_room = check_room(b, m, to);
-            if (step->no_room != 0 || step->moved == step->most)
+            if (step->no_room != 0 || step->moved == step->max)
                 return false;
             move(b, m, to, step);
         }
-        runner->has_strays = runner->has_strays || (is_taken && to == NULL);
-        runner->seen = m->id;
-        runner->going_ms = b->clock.time_ms;
+        task_runner->has_strays = task_runner->has_strays || (is_taken && to == NULL);
+        task_runner->seen = m->id;
+        task_runner->going_ms = b->clock.time_ms;
     }
     return next == NULL;
 }
 
 static void
 add_step(struct broker *b,
-         struct runner *runner,
-         const struct queue_run *run,
+         struct task_runner *task_runner,
+         const struct queue_task *task,
          const struct step *step)
 {
-    struct queue *q = runner->part->queue;
+    struct queue *q = task_runner->lq->queue;
     struct record record;
-    record.type = RECORD_RUN_STEP;
+    record.type = RECORD_TASK_STEP;
     record.queue = q->number;
-    record.step.id = run->id;
+    record.step.id = task->id;
     record.step.moves = slice_of(step->moves.data, step->moves.size);
-    run_count(b->state, q, run, step->moved);
-    batch_add(b, runner->part, &record);
-    runner->batch = batch_open_number(b);
+    task_count(b->state, q, task, step->moved);
+    batch_add(b, task_runner->lq, &record);
+    task_runner->batch = batch_open_number(b);
     q->totals.redriven += step->moved;
-    dispatch_soon(b, runner->part); /* what left may have held its key back */
+    dispatch_soon(b, task_runner->lq); /* what left may have held its key back */
 }
 
 const char *
-broker_run_waits_for(const struct broker *b,
-                     const struct queue *q,
-                     const struct queue_run *run)
+broker_task_waits_for(const struct broker *b,
+                      const struct queue *q,
+                      const struct queue_task *task)
 {
-    if (!b->is_leading || run->state != RUN_RUNNING || !run_is_replay(run->kind))
+    if (!b->is_leading || task->state != TASK_RUNNING || !task_is_replay(task->kind))
         return NULL;
-    return feeder_waits_for(b, &part_of(q)->runners[run->kind]->feeder);
+    return backfill_waits_for(b,
+                              &leader_queue_of(q)->task_runners[task->kind]->backfill);
 }
 
 static void
-replay_step(struct broker *b, struct runner *runner, const struct queue_run *running)
+replay_step(struct broker *b,
+            struct task_runner *task_runner,
+            const struct queue_task *running)
 {
-    struct queue_run run = *running; /* the step makes a new list */
-    if (run.kind == RUN_DRY_REPLAY)  /* its rate is for the estimate alone */
-        run.rate = 0;
-    struct feed_result result = feeder_replay(
-        b, &runner->feeder, &run, run.rate == 0 ? UINT32_MAX : step_messages(&run));
+    struct queue_task task = *running; /* the step makes a new list */
+    if (task.kind == TASK_DRY_REPLAY)  /* its rate is for the estimate alone */
+        task.rate = 0;
+    struct feed_result result =
+        backfill_replay(b, &task_runner->backfill, &task,
+                        task.rate == 0 ? UINT32_MAX : step_messages(&task));
     if (result.is_done)
-        end(b, runner, result.failure == 0 ? RUN_FINISHED : RUN_FAILED, result.failure);
+        end(b, task_runner, result.failure == 0 ? TASK_FINISHED : TASK_FAILED,
+            result.failure);
     else
-        timer_set(b, &runner->timer,
-                  b->clock.time_ms + result.pause_ms + share_ms(&run, result.count));
+        timer_set(b, &task_runner->timer,
+                  b->clock.time_ms + result.pause_ms + share_ms(&task, result.count));
 }
 
 void
-runner_step(struct broker *b, struct runner *runner)
+task_runner_step(struct broker *b, struct task_runner *task_runner)
 {
-    const struct queue_run *run = run_running(runner->part->queue, runner->kind);
+    const struct queue_task *task =
+        task_running(task_runner->lq->queue, task_runner->kind);
     uint64_t now_ms = b->clock.time_ms;
-    assert(run != NULL);
-    struct step step = {.most = step_messages(run)};
-    if (run_is_replay(run->kind)) {
-        replay_step(b, runner, run);
+    assert(task != NULL);
+    struct step step = {.max = step_messages(task)};
+    if (task_is_replay(task->kind)) {
+        replay_step(b, task_runner, task);
         return;
     }
-    if (runner->batch >= b->batches.first || b->is_quiet) {
-        timer_set(b, &runner->timer, now_ms + COMMIT_AGAIN_MS);
+    if (task_runner->batch >= b->batches.first || b->is_quiet) {
+        timer_set(b, &task_runner->timer, now_ms + COMMIT_AGAIN_MS);
         return;
     }
-    if (run->target != 0 && state_queue(b->state, run->target) == NULL) {
-        end(b, runner, RUN_FAILED, FAILURE_NO_TARGET);
+    if (task->target != 0 && state_queue(b->state, task->target) == NULL) {
+        end(b, task_runner, TASK_FAILED, FAILURE_NO_TARGET);
         return;
     }
-    bool is_done = walk(b, runner, run, &step);
+    bool is_done = walk(b, task_runner, task, &step);
     uint64_t pause_ms =
-        share_ms(run, step.moved) + (step.no_room != 0 ? ROOM_AGAIN_MS : 0);
+        share_ms(task, step.moved) + (step.no_room != 0 ? ROOM_AGAIN_MS : 0);
     if (step.moved > 0)
-        add_step(b, runner, run, &step);
+        add_step(b, task_runner, task, &step);
     bytes_fini(&step.moves);
-    if (is_done && runner->has_strays)
-        end(b, runner, RUN_FAILED, FAILURE_NO_ORIGIN);
+    if (is_done && task_runner->has_strays)
+        end(b, task_runner, TASK_FAILED, FAILURE_NO_SOURCE_QUEUE);
     else if (is_done)
-        end(b, runner, RUN_FINISHED, 0);
-    else if (step.no_room != 0 && now_ms >= runner->going_ms + RUN_PATIENCE_MS)
-        end(b, runner, RUN_FAILED, step.no_room);
+        end(b, task_runner, TASK_FINISHED, 0);
+    else if (step.no_room != 0 &&
+             now_ms >= task_runner->going_ms + TASK_STALL_TIMEOUT_MS)
+        end(b, task_runner, TASK_FAILED, step.no_room);
     else
-        timer_set(b, &runner->timer, now_ms + pause_ms);
+        timer_set(b, &task_runner->timer, now_ms + pause_ms);
 }
 
 /* --- Start --- */
 
 /* A run of one step. */
 static void
-move_some(struct broker *b, struct runner *runner, const struct run_spec *spec)
+move_some(struct broker *b,
+          struct task_runner *task_runner,
+          const struct task_spec *spec)
 {
-    uint32_t most = spec->most;
-    const struct queue_run *run = run_running(runner->part->queue, runner->kind);
-    struct step step = {.most = most, .only = spec->only, .text = spec->text};
+    uint32_t max = spec->max;
+    const struct queue_task *task =
+        task_running(task_runner->lq->queue, task_runner->kind);
+    struct step step = {.max = max, .only = spec->only, .text = spec->text};
     bool is_done = false;
-    for (int looked = 0; looked < RUN_SOME_LOOKED && !is_done && step.no_room == 0;
-         looked += LIMIT_SWEEP_MESSAGES)
-        is_done = walk(b, runner, run, &step) || step.moved == most;
+    for (int scanned = 0; scanned < TASK_SCAN_MAX && !is_done && step.no_room == 0;
+         scanned += LIMIT_BULK_MESSAGES)
+        is_done = walk(b, task_runner, task, &step) || step.moved == max;
     if (step.moved > 0)
-        add_step(b, runner, run, &step);
+        add_step(b, task_runner, task, &step);
     bytes_fini(&step.moves);
     unsigned failure = step.no_room != 0 ? FAILURE_QUEUE_FULL : FAILURE_LONG_SEARCH;
-    end(b, runner, is_done ? RUN_FINISHED : RUN_FAILED, is_done ? 0 : failure);
+    end(b, task_runner, is_done ? TASK_FINISHED : TASK_FAILED, is_done ? 0 : failure);
 }
 
 /* Counts the run among those of the subscription's day, or says why it may not start. A move
@@ -316,34 +333,34 @@ move_some(struct broker *b, struct runner *runner, const struct run_spec *spec)
 static unsigned
 admit(const struct broker *b,
       const struct queue *sub,
-      enum run_kind kind,
+      enum task_kind kind,
       struct subscription_fields *fields)
 {
     uint32_t day = (uint32_t)(b->clock.time_ms / DAY_MS);
     if (fields->is_paused)
         return FAILURE_PAUSED;
-    if (kind == RUN_DRY_REPLAY || kind == RUN_MOVE)
+    if (kind == TASK_DRY_REPLAY || kind == TASK_MOVE)
         return 0;
-    if (kind == RUN_REDRIVE &&
-        (run_running(sub, RUN_REDRIVE) != NULL ||
-         run_running(run_source(b->state, sub, kind), RUN_MOVE) != NULL))
-        return FAILURE_RUNS;
+    if (kind == TASK_REDRIVE &&
+        (task_running(sub, TASK_REDRIVE) != NULL ||
+         task_running(task_source(b->state, sub, kind), TASK_MOVE) != NULL))
+        return FAILURE_TASK_RUNNING;
     if (fields->day < day) {
         fields->day = day;
         fields->replays = fields->redrives = 0;
     }
-    uint32_t *count = kind == RUN_REPLAY ? &fields->replays : &fields->redrives;
-    uint64_t most = sub->settings[kind == RUN_REPLAY ? SETTING_MAX_REPLAYS_PER_DAY
+    uint32_t *count = kind == TASK_REPLAY ? &fields->replays : &fields->redrives;
+    uint64_t max = sub->settings[kind == TASK_REPLAY ? SETTING_MAX_REPLAYS_PER_DAY
                                                      : SETTING_MAX_REDRIVES_PER_DAY];
-    return ++*count > most && most != 0 ? FAILURE_DAY_LIMIT : 0;
+    return ++*count > max && max != 0 ? FAILURE_DAY_LIMIT : 0;
 }
 
 /* Both complete the run, or give a failure. */
 static unsigned
 plan_replay(const struct broker *b,
             const struct queue *q,
-            const struct run_spec *spec,
-            struct queue_run *run)
+            const struct task_spec *spec,
+            struct queue_task *task)
 {
     if (q->subscription == NULL)
         return FAILURE_NO_SUBSCRIPTION;
@@ -352,50 +369,50 @@ plan_replay(const struct broker *b,
     const struct topic *t = q->subscription->topic->topic;
     uint64_t now_ms = b->clock.time_ms > t->last_ms ? b->clock.time_ms : t->last_ms;
     if (spec->before_ms == 0 || spec->before_ms > now_ms)
-        run->before_ms = now_ms + 1;
-    if (run->before_ms <= spec->from_ms)
+        task->before_ms = now_ms + 1;
+    if (task->before_ms <= spec->from_ms)
         return FAILURE_RANGE;
-    run->from_ms = spec->from_ms;
-    run->cursor = topic_seek(t, spec->from_ms);
+    task->from_ms = spec->from_ms;
+    task->cursor = topic_seek(t, spec->from_ms);
     for (uint32_t i = t->first; i < t->count; i++)
-        if (t->segments[i].last_ms >= run->from_ms &&
-            t->segments[i].first_ms < run->before_ms)
-            run->total += t->segments[i].count;
+        if (t->segments[i].last_ms >= task->from_ms &&
+            t->segments[i].first_ms < task->before_ms)
+            task->total += t->segments[i].count;
     return 0;
 }
 
 static unsigned
 plan_move(const struct broker *b,
           const struct queue *q,
-          const struct run_spec *spec,
-          struct queue_run *run)
+          const struct task_spec *spec,
+          struct queue_task *task)
 {
-    const struct queue *from = run_source(b->state, q, spec->kind);
-    run->total = spec->kind == RUN_REDRIVE && from == q
-                     ? q->counts.dead
-                     : from->waiting.count - part_of(from)->delayed;
-    if (spec->most != 0 && spec->most < run->total)
-        run->total = spec->most;
+    const struct queue *from = task_source(b->state, q, spec->kind);
+    task->total = spec->kind == TASK_REDRIVE && from == q
+                      ? q->counts.dead
+                      : from->waiting.count - leader_queue_of(from)->delayed;
+    if (spec->max != 0 && spec->max < task->total)
+        task->total = spec->max;
     if (spec->target.size == 0)
         return 0;
     const struct queue *target = state_queue_by_name(b->state, spec->target);
     if (target == NULL || target == q || target->topic != NULL)
         return FAILURE_NO_TARGET;
-    run->target = target->number;
-    memcpy(run->target_name, target->name, sizeof run->target_name);
+    task->target = target->number;
+    memcpy(task->target_name, target->name, sizeof task->target_name);
     return 0;
 }
 
 unsigned
-broker_start_run(struct broker *b, const struct queue *q, const struct run_spec *spec)
+broker_start_task(struct broker *b, const struct queue *q, const struct task_spec *spec)
 {
     assert(b->is_leading && spec->key.size <= LIMIT_KEY_BYTES);
-    assert(spec->text == NULL || spec->most != 0);
-    assert(spec->most == 0 ||
-           (spec->kind == RUN_REDRIVE && spec->most <= RUN_STEP_MESSAGES));
-    struct queue_run run = {
+    assert(spec->text == NULL || spec->max != 0);
+    assert(spec->max == 0 ||
+           (spec->kind == TASK_REDRIVE && spec->max <= TASK_STEP_MESSAGES));
+    struct queue_task task = {
         .kind = spec->kind,
-        .state = RUN_RUNNING,
+        .state = TASK_RUNNING,
         .rate = spec->rate,
         .started_ms = b->clock.time_ms,
         .before_ms = spec->before_ms != 0 ? spec->before_ms : b->clock.time_ms + 1,
@@ -403,37 +420,37 @@ broker_start_run(struct broker *b, const struct queue *q, const struct run_spec 
         .key_size = (uint8_t)spec->key.size,
     };
     if (spec->key.size > 0)
-        memcpy(run.key, spec->key.data, spec->key.size);
-    unsigned code = run_is_replay(run.kind) ? plan_replay(b, q, spec, &run)
-                                            : plan_move(b, q, spec, &run);
+        memcpy(task.key, spec->key.data, spec->key.size);
+    unsigned code = task_is_replay(task.kind) ? plan_replay(b, q, spec, &task)
+                                              : plan_move(b, q, spec, &task);
     if (code != 0)
         return code;
-    if (run_running(q, spec->kind) != NULL)
-        return FAILURE_RUNS;
+    if (task_running(q, spec->kind) != NULL)
+        return FAILURE_TASK_RUNNING;
     if (b->is_full)
-        return FAILURE_NO_ROOM;
+        return FAILURE_NO_DISK_SPACE;
     struct subscription_fields fields;
     const struct queue *sub =
         q->subscription != NULL ? q : subscription_of_dlq(b->state, q);
     if (sub != NULL) {
         fields = sub->subscription->fields;
-        code = admit(b, sub, sub == q ? run.kind : RUN_REDRIVE, &fields);
+        code = admit(b, sub, sub == q ? task.kind : TASK_REDRIVE, &fields);
         if (code != 0)
             return code;
     }
 
-    if (!record_decodes(
-            &(struct record){.type = RECORD_RUN_SET, .queue = q->number, .run = run}))
+    if (!record_decodes(&(struct record){
+            .type = RECORD_TASK_SET, .queue = q->number, .task = task}))
         return FAILURE_INTERNAL;
-    run.id = clock_session_id(&b->clock);
+    task.id = clock_session_id(&b->clock);
     batch_pin(b);
     if (sub != NULL)
         subscription_decide(b, sub, &fields, true);
-    decide(b, part_of(q), &run);
-    audit_run(b, q, &run, spec->text != NULL);
-    runner_new(b, part_of(q), &run);
-    if (spec->most != 0)
-        move_some(b, part_of(q)->runners[run.kind], spec);
+    decide(b, leader_queue_of(q), &task);
+    audit_task(b, q, &task, spec->text != NULL);
+    task_runner_new(b, leader_queue_of(q), &task);
+    if (spec->max != 0)
+        move_some(b, leader_queue_of(q)->task_runners[task.kind], spec);
     batch_unpin(b);
     return 0;
 }

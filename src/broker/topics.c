@@ -23,7 +23,7 @@ check(const struct broker *b, const struct queue_spec *spec, uint32_t count)
         return FAILURE_QUEUES;
     enum status status = operate_check_queue(b, spec);
     if (status == ST_OK || status == ST_FULL)
-        return status == ST_OK ? 0 : FAILURE_NO_ROOM;
+        return status == ST_OK ? 0 : FAILURE_NO_DISK_SPACE;
     if (status == ST_CORRUPT)
         return FAILURE_INTERNAL;
     return status == ST_EXISTS ? FAILURE_NAME_TAKEN : FAILURE_NAME;
@@ -44,7 +44,7 @@ broker_create_topic(struct broker *b, const struct queue_spec *spec)
         return code;
     struct record record;
     batch_pin(b);
-    record.type = RECORD_TOPIC_MAKE;
+    record.type = RECORD_TOPIC_CREATE;
     record.queue = operate_create_queue(b, spec)->number;
     operate_decide(b, &record);
     audit_creation(b, state_queue(b->state, record.queue));
@@ -71,7 +71,7 @@ spec_of_dlq(const struct queue_spec *of, char name[LIMIT_QUEUE_NAME_BYTES])
            SUFFIX_BYTES);
     dlq.logins[ROLE_ADMIN] = of->logins[ROLE_ADMIN];
     settings_defaults(of->tier, 0, dlq.settings);
-    memcpy(dlq.settings, of->settings, SETTING_MANUAL_COUNT * sizeof *dlq.settings);
+    memcpy(dlq.settings, of->settings, SETTING_BASE_COUNT * sizeof *dlq.settings);
     dlq.settings[SETTING_RETENTION_SECS] = of->settings[SETTING_DLQ_RETENTION_SECS];
     dlq.settings[SETTING_DLQ_RETENTION_SECS] = of->settings[SETTING_DLQ_RETENTION_SECS];
     return dlq;
@@ -89,7 +89,7 @@ check_subscription(const struct broker *b,
         return FAILURE_NAME;
     if (topic == NULL || topic->topic == NULL)
         return FAILURE_NO_TOPIC;
-    if (!filter_is_good(&spec->filter))
+    if (!filter_is_valid(&spec->filter))
         return FAILURE_TOPIC_FILTER;
     if (topic->topic->subscription_count >= LIMIT_SUBSCRIPTIONS)
         return FAILURE_SUBSCRIPTIONS;
@@ -121,7 +121,7 @@ broker_create_subscription(struct broker *b, const struct subscription_spec *spe
     if (!subscription_decodes(b->state->next_queue + 1, &fields))
         return FAILURE_INTERNAL;
     batch_pin(b);
-    queue.settings[SETTING_DEAD_LETTERS_TO] = operate_create_queue(b, &dlq)->number;
+    queue.settings[SETTING_DEAD_LETTER_QUEUE] = operate_create_queue(b, &dlq)->number;
     const struct queue *q = operate_create_queue(b, &queue);
     subscription_decide(b, q, &fields, true);
     audit_creation(b, q);
@@ -134,7 +134,7 @@ broker_set_filter(struct broker *b, const struct queue *q, const struct filter *
 {
     if (q->subscription == NULL)
         return FAILURE_NO_SUBSCRIPTION;
-    if (!filter_is_good(filter))
+    if (!filter_is_valid(filter))
         return FAILURE_TOPIC_FILTER;
     struct subscription_fields fields = q->subscription->fields;
     fields.filter = *filter;
@@ -162,8 +162,8 @@ broker_set_paused(struct broker *b, const struct queue *q, bool is_paused)
     batch_pin(b);
     subscription_decide(b, q, &fields, true);
     audit_subscription(b, q, is_paused ? EVENT_PAUSE : EVENT_RESUME);
-    runners_cancel(b, part_of(q));
-    runners_cancel(b, part_of(run_source(b->state, q, RUN_REDRIVE)));
+    task_runners_cancel(b, leader_queue_of(q));
+    task_runners_cancel(b, leader_queue_of(task_source(b->state, q, TASK_REDRIVE)));
     batch_unpin(b);
     return 0;
 }

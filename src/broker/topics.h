@@ -11,7 +11,7 @@
 #include "queue/subscription.h"
 #include "queue/topic.h"
 
-/* FAILURE_NAME, FAILURE_NAME_TAKEN, FAILURE_QUEUES, FAILURE_NO_ROOM. */
+/* FAILURE_NAME, FAILURE_NAME_TAKEN, FAILURE_QUEUES, FAILURE_NO_DISK_SPACE. */
 unsigned broker_create_topic(struct broker *b, const struct queue_spec *spec) MUST_USE;
 
 struct subscription_spec {

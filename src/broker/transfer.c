@@ -14,7 +14,7 @@
 struct passing {
     struct broker *b;
     uint64_t room_bytes;
-    uint64_t left_behind;
+    uint64_t dropped;
 };
 
 /* One that is not leased now is passed on as leased until now: so the next leader knows
@@ -25,35 +25,35 @@ pass_lease(struct broker *b, const struct message *m)
     struct record record;
     record.type = RECORD_LEASE;
     record.queue = m->queue->number;
-    record.lease = (struct record_lease){m->id, m->given.lease,
-                                         m->place == PLACE_LEASED ? m->until_ms
-                                                                  : b->clock.time_ms};
-    batch_add(b, part_of(m->queue), &record);
+    record.lease = (struct record_lease){m->id, m->delivery.lease,
+                                         m->state == MESSAGE_LEASED ? m->until_ms
+                                                                    : b->clock.time_ms};
+    batch_add(b, leader_queue_of(m->queue), &record);
 }
 
 static void
-pass_message(struct passing *p, struct part *part, const struct message *m)
+pass_message(struct passing *p, struct leader_queue *lq, const struct message *m)
 {
     uint64_t cost = message_cost_bytes(m);
     if (m->fields.durability > 0)
         return;
     if (cost > p->room_bytes) {
         p->room_bytes = 0; /* nothing newer goes instead */
-        p->left_behind++;
+        p->dropped++;
         return;
     }
     p->room_bytes -= cost;
     batch_begin(p->b, false);
     struct record record;
     record.type = RECORD_PUBLISH;
-    record.queue = part->queue->number;
+    record.queue = lq->queue->number;
     record.publish = message_publish(m);
-    batch_add(p->b, part, &record);
-    if (m->given.lease > 0) {
+    batch_add(p->b, lq, &record);
+    if (m->delivery.lease > 0) {
         pass_lease(p->b, m);
-    } else if (m->place == PLACE_HELD) {
-        struct record_message fields = {.id = m->id, .session = m->holder->number};
-        batch_add_message(p->b, part, RECORD_ASSIGN, &fields);
+    } else if (m->state == MESSAGE_UNACKED) {
+        struct record_message fields = {.id = m->id, .session = m->consumer->number};
+        batch_add_message(p->b, lq, RECORD_ASSIGN, &fields);
     }
 }
 
@@ -61,35 +61,36 @@ pass_message(struct passing *p, struct part *part, const struct message *m)
 static void
 pass_queue(struct passing *p, struct queue *q)
 {
-    struct part *part = part_of(q);
-    for (struct tree_node *n = tree_first(&q->line); n != NULL; n = tree_next(n)) {
-        const struct session *x = CONTAINER_OF(n, struct session, in_line);
-        LIST_FOREACH (node, &x->held)
-            pass_message(p, part, CONTAINER_OF(node, struct message, in_held));
+    struct leader_queue *lq = leader_queue_of(q);
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
+         n = tree_next(n)) {
+        const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
+        LIST_FOREACH (node, &x->unacked)
+            pass_message(p, lq, CONTAINER_OF(node, struct message, in_unacked));
     }
     for (const struct message *m = leased_first(q); m != NULL; m = leased_next(m))
-        pass_message(p, part, m);
+        pass_message(p, lq, m);
     for (const struct message *m = waiting_first(q); m != NULL; m = waiting_next(m))
-        pass_message(p, part, m);
+        pass_message(p, lq, m);
 }
 
 uint64_t
-broker_pass_on(struct broker *b)
+broker_begin_transfer(struct broker *b)
 {
-    struct passing passing = {.b = b, .room_bytes = LIMIT_PASS_ON_BYTES};
+    struct passing passing = {.b = b, .room_bytes = LIMIT_TRANSFER_BYTES};
     assert(b->is_leading);
-    receipts_write_kept(b);
+    reply_log_write_buffered(b);
     LIST_FOREACH (node, &b->state->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->counts.messages > q->counts.durable)
             pass_queue(&passing, q);
     }
-    return passing.left_behind;
+    return passing.dropped;
 }
 
 /* Not a barrier: the record must come after what is passed on, in one batch too. */
 void
-broker_keep(struct broker *b)
+broker_abort_transfer(struct broker *b)
 {
     assert(b->is_leading);
     batch_begin(b, false);
@@ -97,5 +98,5 @@ broker_keep(struct broker *b)
     record.type = RECORD_NOOP;
     record.queue = 0;
     batch_add(b, NULL, &record);
-    b->volatile_tag = batch_open_number(b);
+    b->volatile_batch = batch_open_number(b);
 }

@@ -70,7 +70,7 @@ copy_word(const char *word, char *out, size_t size)
 }
 
 static bool
-copy_login(const struct holdfast_login *given, struct login *login)
+copy_login(const struct holdfast_login *given, struct client_login *login)
 {
     return given->username == NULL ||
            (copy_word(given->username, login->username, sizeof login->username) &&
@@ -100,9 +100,9 @@ read_logins(struct holdfast *c, const char *path, struct holdfast_error *error)
 static int
 check_options(const struct holdfast_options *o, struct holdfast_error *error)
 {
-    char why[sizeof error->reason];
+    char reason[sizeof error->reason];
     const char *fault =
-        connect_check_urls(o->urls != NULL ? o->urls : "", why, sizeof why);
+        connect_check_urls(o->urls != NULL ? o->urls : "", reason, sizeof reason);
     if (o->urls != NULL && dial_is_https(o->urls))
         fault = "an https URL is an admin port: wss://HOST[:PORT]/ is wanted";
     if (fault != NULL)
@@ -130,7 +130,7 @@ client_create(const struct holdfast_options *options,
     c->close_by_ms = CLIENT_NEVER;
     (void)pthread_mutex_init(&c->lock, NULL);
     c->stop_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (c->stop_fd < 0 || getentropy(&c->turn, sizeof c->turn) != 0)
+    if (c->stop_fd < 0 || getentropy(&c->next_address, sizeof c->next_address) != 0)
         code = client_fail(error, HOLDFAST_SYSTEM, "cannot make a client: %s",
                            strerror(errno));
     if (code == 0 && options->login != NULL)

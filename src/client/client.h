@@ -20,8 +20,8 @@ struct wsclient;
 
 struct holdfast {
     struct holdfast_options options; /* with defaults; urls, ca and host are copies */
-    struct login publisher_login;    /* an empty name: there is none */
-    struct login subscriber_login;
+    struct client_login publisher_login; /* an empty name: there is none */
+    struct client_login subscriber_login;
     bool has_flags; /* as in struct connect_options */
 
     _Atomic uint64_t close_by_ms; /* CLIENT_NEVER until holdfast_stop() */
@@ -30,7 +30,7 @@ struct holdfast {
     pthread_mutex_t lock;
     struct publisher *publisher; /* NULL until it is needed */
     bool has_left_undone;        /* close_by_ms came too soon for something */
-    size_t turn;                 /* the address with which a new link begins */
+    size_t next_address;         /* the address with which a new link begins */
     struct wsclient *adopted;    /* an open connection for the first link; or NULL */
     enum status last_status;     /* of the last failure, as connect_any() has them */
     struct holdfast_error last_failure;

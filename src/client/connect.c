@@ -13,27 +13,27 @@
 #include <stdio.h>
 #include <string.h>
 
-#define TRIES_MAX     32
-#define NEXT_MS       250  /* until the next one begins */
-#define SILENT_MS     4000 /* then a node is left (holdfast-protocol(7), "Silence") */
-#define AGAIN_MS      100  /* until one begins again; doubled each time */
-#define AGAIN_MOST_MS 1000
-#define LOOK_MS       100 /* whether it is cancelled */
-#define NEVER         UINT64_MAX
+#define TRIES_MAX    32
+#define NEXT_MS      250  /* until the next one begins */
+#define SILENT_MS    4000 /* then a node is left (holdfast-protocol(7), "Silence") */
+#define AGAIN_MS     100  /* until one begins again; doubled each time */
+#define AGAIN_MAX_MS 1000
+#define LOOK_MS      100 /* whether it is cancelled */
+#define NEVER        UINT64_MAX
 
 /* One address. It is either open, or due at some time, or over (due NEVER). */
 struct attempt {
     struct dial_address url;
     struct sockaddr_storage address;
     socklen_t address_size;
-    size_t number;           /* in the order of the URLs */
-    struct opening *opening; /* NULL: not now */
+    size_t number;               /* in the order of the URLs */
+    struct handshake *handshake; /* NULL: not now */
     uint64_t begun_ms;
     uint64_t due_ms;
     uint64_t pause_ms;
-    enum opening_stage stage; /* how far it got */
-    enum status status;       /* of the last failure */
-    struct bytes why;
+    enum handshake_stage stage; /* how far it got */
+    enum status status;         /* of the last failure */
+    struct bytes reason;
 };
 
 struct race {
@@ -47,7 +47,7 @@ struct race {
 };
 
 const char *
-connect_check_urls(const char *urls, char *ret_why, size_t size)
+connect_check_urls(const char *urls, char *ret_reason, size_t size)
 {
     struct dial_address address;
     struct slice url;
@@ -62,10 +62,10 @@ connect_check_urls(const char *urls, char *ret_why, size_t size)
             url = slice_from_text("the URL");
         if (fault == NULL)
             continue;
-        (void)snprintf(ret_why, size, "%.*s: %s: %s://HOST[:PORT]/ is wanted",
+        (void)snprintf(ret_reason, size, "%.*s: %s: %s://HOST[:PORT]/ is wanted",
                        (int)url.size, (const char *)url.data, fault,
                        is_https ? "https" : "wss");
-        return ret_why;
+        return ret_reason;
     }
     return count > 0 ? NULL : "the URL is empty: wss://HOST[:PORT]/ is wanted";
 }
@@ -89,7 +89,7 @@ resolve(struct race *r, const struct dial_address *url)
     if (rc != 0 && r->count < TRIES_MAX) {
         struct attempt *a = add_attempt(r, url);
         a->status = ST_CLOSED;
-        bytes_put_text(&a->why, gai_strerror(rc));
+        bytes_put_text(&a->reason, gai_strerror(rc));
         return;
     }
     for (const struct addrinfo *i = list; i != NULL && r->count < TRIES_MAX;
@@ -109,12 +109,12 @@ static void
 end_attempt(struct race *r, struct attempt *a, enum status status, uint64_t now)
 {
     bool is_passing =
-        status == ST_NOTLEADER || (status == ST_CLOSED && a->stage != OPENING_DIAL);
-    opening_free(a->opening);
-    a->opening = NULL;
+        status == ST_NOTLEADER || (status == ST_CLOSED && a->stage != HANDSHAKE_DIAL);
+    handshake_free(a->handshake);
+    a->handshake = NULL;
     a->status = status;
     a->due_ms = is_passing && !r->options->is_one_try ? now + a->pause_ms : NEVER;
-    a->pause_ms = 2 * a->pause_ms < AGAIN_MOST_MS ? 2 * a->pause_ms : AGAIN_MOST_MS;
+    a->pause_ms = 2 * a->pause_ms < AGAIN_MAX_MS ? 2 * a->pause_ms : AGAIN_MAX_MS;
     r->next_ms = now; /* no reason to wait with the next one */
     if (is_passing && r->options->is_one_try)
         r->count = r->next;
@@ -125,41 +125,41 @@ static void
 end_silent(struct race *r, struct attempt *a, uint64_t now)
 {
     unsigned long long secs = (now - a->begun_ms + 500) / 1000;
-    bool is_dumb =
-        !a->url.is_https && a->stage == OPENING_TLS && !opening_has_heard(a->opening);
-    bytes_clear(&a->why);
+    bool is_dumb = !a->url.is_https && a->stage == HANDSHAKE_TLS &&
+                   !handshake_has_received(a->handshake);
+    bytes_clear(&a->reason);
     if (is_dumb)
-        bytes_printf(&a->why,
+        bytes_printf(&a->reason,
                      "the node took the connection and said nothing for %llu s: the "
                      "cluster has no leader now, or the node stands still",
                      secs);
     else
-        bytes_printf(&a->why, "no answer in %llu s", secs);
+        bytes_printf(&a->reason, "no answer in %llu s", secs);
     end_attempt(r, a, is_dumb ? ST_NOTLEADER : ST_TIMEOUT, now);
 }
 
 static void
 step_attempt(struct race *r, struct attempt *a, uint64_t now)
 {
-    struct bytes why = {0};
-    enum status st = opening_step(a->opening, &why);
-    a->stage = opening_stage(a->opening);
+    struct bytes reason = {0};
+    enum status st = handshake_step(a->handshake, &reason);
+    a->stage = handshake_stage(a->handshake);
     if (st == ST_OK) {
         r->winner = a;
     } else if (st != ST_AGAIN) {
-        bytes_fini(&a->why);
-        a->why = why;
+        bytes_fini(&a->reason);
+        a->reason = reason;
         end_attempt(r, a, st, now);
         return;
     }
-    bytes_fini(&why);
+    bytes_fini(&reason);
 }
 
 static void
 begin_attempt(struct race *r, struct attempt *a, uint64_t now)
 {
     const char *host = r->options->host != NULL ? r->options->host : a->url.host;
-    const struct opening_target target = {
+    const struct handshake_target target = {
         .address = (const struct sockaddr *)&a->address,
         .address_size = a->address_size,
         .host = host,
@@ -169,11 +169,11 @@ begin_attempt(struct race *r, struct attempt *a, uint64_t now)
         .is_https = a->url.is_https,
         .has_flags = r->options->has_flags,
     };
-    a->opening = opening_new(&target);
-    a->stage = OPENING_DIAL;
+    a->handshake = handshake_new(&target);
+    a->stage = HANDSHAKE_DIAL;
     a->begun_ms = now;
     a->due_ms = NEVER;
-    if (opening_fd(a->opening) < 0)
+    if (handshake_fd(a->handshake) < 0)
         step_attempt(r, a, now); /* says why */
 }
 
@@ -200,14 +200,14 @@ look_at_all(struct race *r, uint64_t now)
     uint64_t wake_ms = begin_next(r, now);
     for (size_t i = 0; i < r->next; i++) {
         struct attempt *a = &r->attempts[i];
-        bool is_dumb = a->opening != NULL && a->stage == OPENING_TLS &&
-                       !opening_has_heard(a->opening);
+        bool is_dumb = a->handshake != NULL && a->stage == HANDSHAKE_TLS &&
+                       !handshake_has_received(a->handshake);
         if (is_dumb && now >= a->begun_ms + SILENT_MS)
             end_silent(r, a, now);
-        if (a->opening == NULL && now >= a->due_ms)
+        if (a->handshake == NULL && now >= a->due_ms)
             begin_attempt(r, a, now);
-        uint64_t next_ms = a->opening != NULL ? now + SILENT_MS : a->due_ms;
-        if (is_dumb && a->opening != NULL)
+        uint64_t next_ms = a->handshake != NULL ? now + SILENT_MS : a->due_ms;
+        if (is_dumb && a->handshake != NULL)
             next_ms = a->begun_ms + SILENT_MS;
         wake_ms = next_ms < wake_ms ? next_ms : wake_ms;
     }
@@ -222,10 +222,11 @@ wait_for_some(struct race *r, uint64_t now, uint64_t wake_ms)
     struct attempt *of[TRIES_MAX];
     nfds_t count = 0;
     for (size_t i = 0; i < r->count; i++) {
-        const struct opening *o = r->attempts[i].opening;
+        const struct handshake *o = r->attempts[i].handshake;
         if (o == NULL)
             continue;
-        fds[count] = (struct pollfd){.fd = opening_fd(o), .events = opening_events(o)};
+        fds[count] =
+            (struct pollfd){.fd = handshake_fd(o), .events = handshake_events(o)};
         of[count++] = &r->attempts[i];
     }
     uint64_t wait_ms = wake_ms > now ? wake_ms - now : 0;
@@ -237,10 +238,10 @@ wait_for_some(struct race *r, uint64_t now, uint64_t wake_ms)
 }
 
 static bool
-is_same_why(const struct attempt *a, const struct attempt *b)
+is_same_reason(const struct attempt *a, const struct attempt *b)
 {
-    return slice_equal(slice_of(a->why.data, a->why.size),
-                       slice_of(b->why.data, b->why.size));
+    return slice_equal(slice_of(a->reason.data, a->reason.size),
+                       slice_of(b->reason.data, b->reason.size));
 }
 
 static bool
@@ -258,7 +259,7 @@ put_name(const struct race *r, const struct attempt *a, struct bytes *out)
     bool is_one_of_many = false;
     for (size_t i = 0; i < r->count; i++)
         is_one_of_many |=
-            is_same_url(a, &r->attempts[i]) && !is_same_why(a, &r->attempts[i]);
+            is_same_url(a, &r->attempts[i]) && !is_same_reason(a, &r->attempts[i]);
     bytes_printf(out, strchr(a->url.host, ':') != NULL ? "[%s]:%s" : "%s:%s",
                  a->url.host, a->url.port);
     if (is_one_of_many &&
@@ -271,23 +272,24 @@ put_name(const struct race *r, const struct attempt *a, struct bytes *out)
 static void
 explain(const struct race *r, struct bytes *out)
 {
-    bool is_told[TRIES_MAX] = {false};
+    bool is_reported[TRIES_MAX] = {false};
     for (size_t i = 0; i < r->count; i++) {
         const struct attempt *a = &r->attempts[i];
         const struct attempt *last = NULL;
-        for (size_t j = i; j < r->count && !is_told[i]; j++) {
+        for (size_t j = i; j < r->count && !is_reported[i]; j++) {
             const struct attempt *b = &r->attempts[j];
-            if (!is_same_why(a, b))
+            if (!is_same_reason(a, b))
                 continue;
             if (last == NULL || !is_same_url(last, b)) {
                 bytes_put_text(out, last != NULL ? ", " : out->size > 0 ? "; " : "");
                 put_name(r, b, out);
             }
             last = b;
-            is_told[j] = j > i;
+            is_reported[j] = j > i;
         }
         if (last != NULL)
-            bytes_printf(out, ": %.*s", (int)a->why.size, (const char *)a->why.data);
+            bytes_printf(out, ": %.*s", (int)a->reason.size,
+                         (const char *)a->reason.data);
     }
 }
 
@@ -301,7 +303,7 @@ is_cancelled(const struct connect_options *options)
 static enum status
 run_race(struct race *r, uint64_t deadline_ms)
 {
-    enum opening_stage furthest = OPENING_DIAL;
+    enum handshake_stage furthest = HANDSHAKE_DIAL;
     enum status status = ST_CLOSED;
     uint64_t now = now_monotonic_ms();
     uint64_t wake_ms = look_at_all(r, now);
@@ -318,7 +320,7 @@ run_race(struct race *r, uint64_t deadline_ms)
     r->count = r->next; /* of the others there is nothing to tell */
     for (size_t i = 0; i < r->count; i++) {
         struct attempt *a = &r->attempts[i];
-        if (a->opening != NULL)
+        if (a->handshake != NULL)
             end_silent(r, a, now);
         if (i == 0 || a->stage > furthest) {
             furthest = a->stage;
@@ -330,9 +332,9 @@ run_race(struct race *r, uint64_t deadline_ms)
 
 /* Puts the address of that number first; the others keep their order after it. */
 static void
-rotate(struct race *r, size_t turn)
+rotate(struct race *r, size_t next_address)
 {
-    for (size_t i = 0; r->count > 0 && i < turn % r->count; i++) {
+    for (size_t i = 0; r->count > 0 && i < next_address % r->count; i++) {
         struct attempt first = r->attempts[0];
         memmove(r->attempts, r->attempts + 1, (r->count - 1) * sizeof first);
         r->attempts[r->count - 1] = first;
@@ -340,29 +342,29 @@ rotate(struct race *r, size_t turn)
 }
 
 static enum status
-find_winner(struct race *r, struct bytes *why)
+find_winner(struct race *r, struct bytes *reason)
 {
     const struct connect_options *options = r->options;
     uint64_t deadline_ms = now_monotonic_ms() + options->timeout_ms;
     const char *at = options->urls;
     struct dial_address address;
     struct slice url;
-    r->tls = trust_new(options->ca);
+    r->tls = client_tls_new(options->ca);
     if (r->tls == NULL) {
-        bytes_printf(why, "%s: there is no certificate in it, in PEM",
+        bytes_printf(reason, "%s: there is no certificate in it, in PEM",
                      options->ca != NULL ? options->ca : "the system's store");
         return ST_CORRUPT;
     }
     while (dial_next_url(&at, &url)) /* bound: the text */
         if (dial_parse(url, &address) == NULL)
             resolve(r, &address);
-    if (options->turn != NULL)
-        rotate(r, *options->turn);
+    if (options->next_address != NULL)
+        rotate(r, *options->next_address);
     enum status st = run_race(r, deadline_ms);
     if (st != ST_OK)
-        explain(r, why);
-    if (options->turn != NULL && r->count > 0)
-        *options->turn =
+        explain(r, reason);
+    if (options->next_address != NULL && r->count > 0)
+        *options->next_address =
             st == ST_OK ? r->winner->number : r->attempts[r->count - 1].number;
     return st;
 }
@@ -371,36 +373,36 @@ static void
 race_fini(struct race *r)
 {
     for (size_t i = 0; i < TRIES_MAX; i++) { /* count may have been cut */
-        opening_free(r->attempts[i].opening);
-        bytes_fini(&r->attempts[i].why);
+        handshake_free(r->attempts[i].handshake);
+        bytes_fini(&r->attempts[i].reason);
     }
     SSL_CTX_free(r->tls);
 }
 
 enum status
 connect_any(const struct connect_options *options,
-            struct bytes *why,
+            struct bytes *reason,
             struct wsclient **ret_client)
 {
     struct race r = {.options = options};
-    enum status st = find_winner(&r, why);
+    enum status st = find_winner(&r, reason);
     if (st == ST_OK)
-        *ret_client = opening_take(r.winner->opening);
+        *ret_client = handshake_take(r.winner->handshake);
     race_fini(&r);
     return st;
 }
 
 enum status
 connect_any_tls(const struct connect_options *options,
-                struct bytes *why,
+                struct bytes *reason,
                 struct dial_address *ret_address,
                 struct ssl_st **ret_ssl)
 {
     struct race r = {.options = options};
-    enum status st = find_winner(&r, why);
+    enum status st = find_winner(&r, reason);
     if (st == ST_OK) {
         *ret_address = r.winner->url;
-        *ret_ssl = opening_take_tls(r.winner->opening);
+        *ret_ssl = handshake_take_tls(r.winner->handshake);
     }
     race_fini(&r);
     return st;

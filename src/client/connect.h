@@ -20,7 +20,7 @@ struct connect_options {
     /* The number of the address to begin with, which becomes that of the one that
      * answered, or else was tried last. One more is the next address.
      * NULL: the first. */
-    size_t *turn;
+    size_t *next_address;
     /* The caller makes its own pauses: once a node has taken a connection and ended it,
      * no more are begun. */
     bool is_one_try;
@@ -31,18 +31,19 @@ struct connect_options {
 };
 
 /* NULL: all are URLs, and of one scheme; else one line: which is not, and why. */
-const char *connect_check_urls(const char *urls, char *ret_why, size_t size) MUST_USE;
+const char *
+connect_check_urls(const char *urls, char *ret_reason, size_t size) MUST_USE;
 /* While the cluster has no leader it goes round until the time is over. Else it fails
  * as soon as all have; why gets a line for people with the cause of each. ST_NOTLEADER;
- * or of the one that got furthest: a status of opening_step(), or
+ * or of the one that got furthest: a status of handshake_step(), or
  * ST_TIMEOUT. ST_CORRUPT: there is no certificate in the file of ca. */
 enum status connect_any(const struct connect_options *options,
-                        struct bytes *why,
+                        struct bytes *reason,
                         struct wsclient **ret_client) MUST_USE;
 /* The same for https URLs: TLS on a socket that does not block, and that SSL_free()
  * closes. ret_address: the URL that answered. */
 enum status connect_any_tls(const struct connect_options *options,
-                            struct bytes *why,
+                            struct bytes *reason,
                             struct dial_address *ret_address,
                             struct ssl_st **ret_ssl) MUST_USE;
 

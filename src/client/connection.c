@@ -20,10 +20,10 @@
 #include <unistd.h>
 
 #define PAUSE_FIRST_MS  100
-#define PAUSE_MOST_MS   3000
+#define PAUSE_MAX_MS    3000
 #define PAUSE_RESUME_MS 500  /* while the server looks after the old connection */
 #define STEADY_MS       5000 /* a connection that lasts so long was a good one */
-#define BEATS           3    /* of silence, then it is dead */
+#define HEARTBEATS      3    /* of silence, then it is dead */
 #define ATTEMPT_MS      6000 /* for all addresses, or BEATS heartbeats if that is more */
 #define TURN_FRAMES     256  /* read at once, before it is the turn of writing */
 
@@ -38,7 +38,7 @@ static_assert((int)HOLDFAST_WRONG_LOGIN == FAILURE_LOGIN &&
 /* --- For the roles --- */
 
 void
-link_wake(struct link *l)
+connection_wake(struct connection *l)
 {
     if (!l->is_woken)
         (void)eventfd_write(l->wake_fd, 1);
@@ -46,7 +46,7 @@ link_wake(struct link *l)
 }
 
 bool
-link_await(struct link *l, uint64_t deadline_ms)
+connection_await(struct connection *l, uint64_t deadline_ms)
 {
     if (deadline_ms == CLIENT_NEVER)
         return pthread_cond_wait(&l->changed, &l->client->lock) == 0;
@@ -57,70 +57,72 @@ link_await(struct link *l, uint64_t deadline_ms)
 }
 
 void
-link_announce(struct link *l)
+connection_announce(struct connection *l)
 {
     (void)pthread_cond_broadcast(&l->changed);
 }
 
 void
-link_request(struct link *l, struct slice request)
+connection_request(struct connection *l, struct slice request)
 {
-    if (l->unanswered++ == 0)
-        l->answer_by_ms = now_monotonic_ms() + l->client->options.answer_timeout_ms;
+    if (l->pending++ == 0)
+        l->reply_by_ms = now_monotonic_ms() + l->client->options.answer_timeout_ms;
     wsclient_send(l->ws, request, true);
 }
 
 void
-link_tell(struct link *l, enum holdfast_event event, const struct holdfast_error *why)
+connection_notify(struct connection *l,
+                  enum holdfast_event event,
+                  const struct holdfast_error *reason)
 {
     const struct holdfast_options *o = &l->client->options;
     if (o->listener == NULL)
         return;
     client_unlock(l->client);
-    o->listener(event, why, o->listener_context);
+    o->listener(event, reason, o->listener_context);
     client_lock(l->client);
 }
 
 int
-link_read_refusal(const struct fields *answer, struct holdfast_error *error)
+connection_read_refusal(const struct fields *reply, struct holdfast_error *error)
 {
-    int code = (int)MIN(fields_number(answer, "code"), INT_MAX);
+    int code = (int)MIN(fields_number(reply, "code"), INT_MAX);
     if (code == 0 || code == FAILURE_NOT_SYNCED) /* which says that it was done */
         return 0;
     (void)client_fail(error, code, "the queue refused");
-    (void)fields_copy(answer, "reason", error->reason, sizeof error->reason);
+    (void)fields_copy(reply, "reason", error->reason, sizeof error->reason);
     return code;
 }
 
 bool
-link_may_pass(int code)
+connection_is_retryable(int code)
 {
     return (code >= FAILURE_INTERNAL && code <= FAILURE_NOT_SAVED) ||
-           code == FAILURE_TASKS;
+           code == FAILURE_MAX_TASKS;
 }
 
 /* --- Time --- */
 
 /* Returns when it is due again. */
 static uint64_t
-tick(struct link *l)
+tick(struct connection *l)
 {
     uint64_t close_by_ms = l->client->close_by_ms;
     uint64_t now = now_monotonic_ms();
     l->has_seen_stop = close_by_ms != CLIENT_NEVER;
     uint64_t due_ms = l->role->name != NULL ? l->role->tick_cb(l, now) : CLIENT_NEVER;
     if (!l->is_over && now >= close_by_ms) {
-        struct holdfast_error why;
-        (void)client_fail(&why, HOLDFAST_CLOSED, "the client was closed");
+        struct holdfast_error reason;
+        (void)client_fail(&reason, HOLDFAST_CLOSED, "the client was closed");
         l->is_over = true;
-        l->role->give_up_cb(l, &why);
+        l->role->fail_cb(l, &reason);
     }
     return MIN(due_ms, close_by_ms);
 }
 
 /* Until the socket has one of these events, it is woken or stopped, or the time comes. */
 static void
-sleep_until(struct link *l, short events, uint64_t due_ms)
+sleep_until(struct connection *l, short events, uint64_t due_ms)
 {
     struct pollfd fds[] = {
         {.fd = l->wake_fd, .events = POLLIN},
@@ -139,23 +141,23 @@ sleep_until(struct link *l, short events, uint64_t due_ms)
 }
 
 static void
-end_outage(struct link *l)
+end_outage(struct connection *l)
 {
-    l->give_up_at_ms = 0;
+    l->fail_at_ms = 0;
     l->pause_ms = PAUSE_FIRST_MS;
 }
 
 /* --- One connection. A function that returns false has put the cause into l->why. --- */
 
 static bool
-broke(struct link *l, const char *why)
+broke(struct connection *l, const char *reason)
 {
-    (void)client_fail(&l->why, HOLDFAST_CONNECTION, "%s", why);
+    (void)client_fail(&l->reason, HOLDFAST_CONNECTION, "%s", reason);
     return false;
 }
 
 static void
-send_login(struct link *l)
+send_login(struct connection *l)
 {
     struct bytes text = {.is_secret = true};
     struct json_writer w;
@@ -165,46 +167,46 @@ send_login(struct link *l)
     if (l->role->put_login_cb != NULL)
         l->role->put_login_cb(l, &w);
     json_object_end(&w);
-    link_request(l, slice_of(text.data, text.size));
+    connection_request(l, slice_of(text.data, text.size));
     bytes_fini(&text);
 }
 
 static bool
-take_login(struct link *l, const struct fields *answer)
+handle_login(struct connection *l, const struct fields *reply)
 {
-    if (l->role->take_login_cb != NULL)
-        l->role->take_login_cb(l, answer);
-    if (link_read_refusal(answer, &l->why) != 0)
+    if (l->role->handle_login_cb != NULL)
+        l->role->handle_login_cb(l, reply);
+    if (connection_read_refusal(reply, &l->reason) != 0)
         return false;
     l->is_logged_in = true;
     l->is_adopted = false;
-    link_tell(l, HOLDFAST_CONNECTED, NULL);
+    connection_notify(l, HOLDFAST_CONNECTED, NULL);
     return true;
 }
 
 static bool
-take_frame(struct link *l, const struct fields *frame)
+take_frame(struct connection *l, const struct fields *frame)
 {
-    bool is_answer = fields_find(frame, "status", JSON_STRING) != NULL;
-    if (is_answer ? l->unanswered == 0 : !l->is_logged_in)
+    bool is_reply = fields_find(frame, "status", JSON_STRING) != NULL;
+    if (is_reply ? l->pending == 0 : !l->is_logged_in)
         return broke(l, "the server sent what nobody had asked for");
-    l->unanswered -= is_answer;
+    l->pending -= is_reply;
     if (!l->is_logged_in)
-        return take_login(l, frame);
+        return handle_login(l, frame);
     if (!l->role->take_cb(l, frame)) {
-        if (link_read_refusal(frame, &l->why) == 0)
+        if (connection_read_refusal(frame, &l->reason) == 0)
             return broke(l, "what the server sent makes no sense");
         return false;
     }
     /* A request with a context is housekeeping, and proves as little as a login. */
-    if (is_answer && fields_find(frame, "context", JSON_STRING) == NULL)
+    if (is_reply && fields_find(frame, "context", JSON_STRING) == NULL)
         end_outage(l);
-    l->answer_by_ms = now_monotonic_ms() + l->client->options.answer_timeout_ms;
+    l->reply_by_ms = now_monotonic_ms() + l->client->options.answer_timeout_ms;
     return true;
 }
 
 static bool
-receive(struct link *l)
+receive(struct connection *l)
 {
     for (int i = 0; i < TURN_FRAMES; i++) {
         struct slice text;
@@ -224,29 +226,29 @@ receive(struct link *l)
         if (!take_frame(l, &frame))
             return false;
     }
-    link_wake(l); /* more may be in buffers that poll() does not see */
+    connection_wake(l); /* more may be in buffers that poll() does not see */
     return true;
 }
 
 /* Beats are counted, not measured: a process that stood still asks before it judges. */
 static bool
-check_pulse(struct link *l)
+check_keepalive(struct connection *l)
 {
     uint64_t now = now_monotonic_ms();
-    if (wsclient_take_heard(l->ws) || l->is_full) {
-        l->silent_beats = 0;
-        l->beat_at_ms = now + l->client->options.heartbeat_ms;
-    } else if (now >= l->beat_at_ms) {
-        if (++l->silent_beats == BEATS)
+    if (wsclient_take_activity(l->ws) || l->is_full) {
+        l->silent_heartbeats = 0;
+        l->heartbeat_at_ms = now + l->client->options.heartbeat_ms;
+    } else if (now >= l->heartbeat_at_ms) {
+        if (++l->silent_heartbeats == HEARTBEATS)
             return broke(l, "the node does not answer pings");
-        l->beat_at_ms = now + l->client->options.heartbeat_ms;
+        l->heartbeat_at_ms = now + l->client->options.heartbeat_ms;
         wsclient_ping(l->ws);
     }
-    return l->unanswered == 0 || now < l->answer_by_ms || broke(l, "no answer in time");
+    return l->pending == 0 || now < l->reply_by_ms || broke(l, "no answer in time");
 }
 
 static enum status
-flush(struct link *l)
+flush(struct connection *l)
 {
     client_unlock(l->client);
     enum status st = wsclient_flush(l->ws);
@@ -256,13 +258,13 @@ flush(struct link *l)
 
 /* Until the connection is lost, or the link is over. */
 static void
-converse(struct link *l)
+converse(struct connection *l)
 {
     uint64_t steady_at_ms = now_monotonic_ms() + STEADY_MS;
-    l->unanswered = l->silent_beats = 0;
-    l->beat_at_ms = now_monotonic_ms() + l->client->options.heartbeat_ms;
+    l->pending = l->silent_heartbeats = 0;
+    l->heartbeat_at_ms = now_monotonic_ms() + l->client->options.heartbeat_ms;
     send_login(l);
-    while (receive(l) && check_pulse(l)) { /* the event loop */
+    while (receive(l) && check_keepalive(l)) { /* the event loop */
         uint64_t due_ms = tick(l);
         enum status st = flush(l);
         if (l->is_over)
@@ -273,53 +275,54 @@ converse(struct link *l)
         }
         if (st == ST_CLOSED && !l->is_full)
             continue; /* receive() finds out why */
-        if (l->unanswered > 0)
-            due_ms = MIN(due_ms, l->answer_by_ms);
+        if (l->pending > 0)
+            due_ms = MIN(due_ms, l->reply_by_ms);
         else if (now_monotonic_ms() >= steady_at_ms)
             end_outage(l);
         else
-            l->give_up_at_ms = 0; /* nothing waits */
+            l->fail_at_ms = 0; /* nothing waits */
         int events = (l->is_full ? 0 : POLLIN) | (st == ST_AGAIN ? POLLOUT : 0);
-        sleep_until(l, (short)events, MIN(due_ms, l->beat_at_ms));
+        sleep_until(l, (short)events, MIN(due_ms, l->heartbeat_at_ms));
     }
 }
 
 /* --- One connection after the other --- */
 
 static bool
-is_final(const struct link *l)
+is_final(const struct connection *l)
 {
-    int code = l->why.code;
+    int code = l->reason.code;
     if (l->is_adopted)
         return true;
     /* What was good once is most likely being replaced. */
     if (code == HOLDFAST_CERTIFICATE || code == HOLDFAST_INVALID)
         return l->role->name == NULL;
     return code != HOLDFAST_CONNECTION && code != HOLDFAST_TOO_LARGE &&
-           code != FAILURE_SESSION && !link_may_pass(code);
+           code != FAILURE_SESSION && !connection_is_retryable(code);
 }
 
 /* After a failure: the next address, after half to all of a pause that doubles. */
 static void
-back_off(struct link *l, enum status status)
+back_off(struct connection *l, enum status status)
 {
-    uint64_t pause_ms = l->why.code == FAILURE_SESSION ? PAUSE_RESUME_MS : l->pause_ms;
+    uint64_t pause_ms =
+        l->reason.code == FAILURE_SESSION ? PAUSE_RESUME_MS : l->pause_ms;
     uint16_t noise = 0;
     if (getentropy(&noise, sizeof noise) == 0)
         pause_ms -= noise % (pause_ms / 2);
     l->retry_at_ms = now_monotonic_ms() + pause_ms;
-    l->pause_ms = MIN(2 * l->pause_ms, PAUSE_MOST_MS);
-    l->turn++;
+    l->pause_ms = MIN(2 * l->pause_ms, PAUSE_MAX_MS);
+    l->next_address++;
     l->client->last_status = status;
-    l->client->last_failure = l->why;
+    l->client->last_failure = l->reason;
     if (is_final(l))
-        l->role->give_up_cb(l, &l->why);
+        l->role->fail_cb(l, &l->reason);
     else
-        link_tell(l, HOLDFAST_DISCONNECTED, &l->why);
+        connection_notify(l, HOLDFAST_DISCONNECTED, &l->reason);
 }
 
 static void
-use_connection(struct link *l)
+use_connection(struct connection *l)
 {
     if (l->role->name != NULL)
         converse(l);
@@ -335,7 +338,7 @@ use_connection(struct link *l)
     if (l->is_over)
         return;
     if (close_code == WSCLIENT_TOO_LONG) { /* the message's fault, not the node's */
-        l->why.code = HOLDFAST_TOO_LARGE;
+        l->reason.code = HOLDFAST_TOO_LARGE;
         end_outage(l);
     }
     l->role->lost_cb(l, close_code);
@@ -343,15 +346,15 @@ use_connection(struct link *l)
 }
 
 static bool
-is_cancelled(const struct link *l)
+is_cancelled(const struct connection *l)
 {
-    return l->is_over || !l->is_needed || now_monotonic_ms() >= l->give_up_at_ms;
+    return l->is_over || !l->is_needed || now_monotonic_ms() >= l->fail_at_ms;
 }
 
 static bool
 while_connecting_cb(void *context)
 {
-    struct link *l = context;
+    struct connection *l = context;
     client_lock(l->client);
     (void)tick(l);
     bool is_it = is_cancelled(l);
@@ -370,64 +373,64 @@ code_of_connect(enum status status)
 }
 
 static void
-try_connecting(struct link *l)
+try_connecting(struct connection *l)
 {
     const struct holdfast_options *o = &l->client->options;
     const struct connect_options options = {
         .urls = o->urls,
         .ca = o->ca,
         .host = o->host,
-        .timeout_ms = MAX(ATTEMPT_MS, (uint64_t)BEATS * o->heartbeat_ms),
-        .turn = &l->turn,
+        .timeout_ms = MAX(ATTEMPT_MS, (uint64_t)HEARTBEATS * o->heartbeat_ms),
+        .next_address = &l->next_address,
         .is_one_try = true,
         .has_flags = l->client->has_flags,
         .is_cancelled_cb = while_connecting_cb,
         .context = l,
     };
-    struct bytes why = {0};
+    struct bytes reason = {0};
     struct wsclient *ws = NULL;
     client_unlock(l->client);
-    enum status st = connect_any(&options, &why, &ws);
+    enum status st = connect_any(&options, &reason, &ws);
     client_lock(l->client);
     l->ws = ws;
     /* An attempt that was cut short says less than the failure before it. */
     if (st == ST_OK) {
-        l->client->turn = l->turn;
-    } else if (!is_cancelled(l) || l->why.code == 0) {
-        (void)client_fail(&l->why, code_of_connect(st), "%.*s", (int)why.size,
-                          (const char *)why.data);
+        l->client->next_address = l->next_address;
+    } else if (!is_cancelled(l) || l->reason.code == 0) {
+        (void)client_fail(&l->reason, code_of_connect(st), "%.*s", (int)reason.size,
+                          (const char *)reason.data);
         back_off(l, st);
     }
-    bytes_fini(&why);
+    bytes_fini(&reason);
 }
 
 /* One step while there is no connection. */
 static void
-step_outage(struct link *l, uint64_t due_ms)
+step_outage(struct connection *l, uint64_t due_ms)
 {
     const struct holdfast_options *o = &l->client->options;
     uint64_t limit_ms =
         l->role->name != NULL ? o->outage_timeout_ms : o->connect_timeout_ms;
     uint64_t now = now_monotonic_ms();
-    if (l->give_up_at_ms == 0)
-        l->give_up_at_ms = limit_ms != 0 ? now + limit_ms : CLIENT_NEVER;
-    if (now >= l->give_up_at_ms) {
-        struct holdfast_error why;
-        (void)client_fail(&why, HOLDFAST_TIMEOUT, "no connection for %g s: %s",
-                          (double)limit_ms / 1000, l->why.reason);
-        l->give_up_at_ms = 0;
-        l->role->give_up_cb(l, &why);
+    if (l->fail_at_ms == 0)
+        l->fail_at_ms = limit_ms != 0 ? now + limit_ms : CLIENT_NEVER;
+    if (now >= l->fail_at_ms) {
+        struct holdfast_error reason;
+        (void)client_fail(&reason, HOLDFAST_TIMEOUT, "no connection for %g s: %s",
+                          (double)limit_ms / 1000, l->reason.reason);
+        l->fail_at_ms = 0;
+        l->role->fail_cb(l, &reason);
     } else if (now >= l->retry_at_ms) {
         try_connecting(l);
     } else {
-        sleep_until(l, 0, MIN(due_ms, MIN(l->retry_at_ms, l->give_up_at_ms)));
+        sleep_until(l, 0, MIN(due_ms, MIN(l->retry_at_ms, l->fail_at_ms)));
     }
 }
 
 static void *
 run_cb(void *context)
 {
-    struct link *l = context;
+    struct connection *l = context;
     client_lock(l->client);
     for (;;) { /* the event loop */
         if (l->ws != NULL)
@@ -438,17 +441,17 @@ run_cb(void *context)
         if (l->is_needed) {
             step_outage(l, due_ms);
         } else {
-            l->give_up_at_ms = 0;
+            l->fail_at_ms = 0;
             sleep_until(l, 0, due_ms);
         }
     }
-    link_announce(l);
+    connection_announce(l);
     client_unlock(l->client);
     return NULL;
 }
 
 int
-link_start(struct link *l, struct holdfast_error *error)
+connection_start(struct connection *l, struct holdfast_error *error)
 {
     sigset_t all;
     sigset_t before;
@@ -470,7 +473,7 @@ link_start(struct link *l, struct holdfast_error *error)
     }
     (void)pthread_cond_init(&l->changed, NULL);
     l->pause_ms = PAUSE_FIRST_MS;
-    l->turn = l->client->turn;
+    l->next_address = l->client->next_address;
     l->ws = l->client->adopted;
     l->is_adopted = l->ws != NULL;
     l->client->adopted = NULL;
@@ -478,7 +481,7 @@ link_start(struct link *l, struct holdfast_error *error)
 }
 
 void
-link_join(struct link *l)
+connection_join(struct connection *l)
 {
     (void)pthread_join(l->thread, NULL);
     (void)pthread_cond_destroy(&l->changed);

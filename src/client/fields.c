@@ -46,7 +46,7 @@ fields_number(const struct fields *f, const char *key)
 {
     const struct slice *raw = fields_find(f, key, JSON_NUMBER);
     int64_t value = 0;
-    return raw != NULL && json_whole(*raw, &value) == ST_OK && value > 0
+    return raw != NULL && json_integer(*raw, &value) == ST_OK && value > 0
                ? (uint64_t)value
                : 0;
 }

@@ -15,24 +15,24 @@
 #include <string.h>
 #include <unistd.h>
 
-#define HEAD_MAX 16384 /* of the answer to the upgrade */
+#define HEADER_MAX 16384 /* of the answer to the upgrade */
 
-struct opening {
-    struct opening_target target;
-    enum opening_stage stage;
+struct handshake {
+    struct handshake_target target;
+    enum handshake_stage stage;
     int fd;
     int dial_error; /* errno of a socket that could not even begin */
     short events;
     SSL *ssl;
-    struct trust_fault fault;
+    struct client_tls_error fault;
     struct bytes out; /* the request */
     struct bytes in;  /* the answer, and what came after it */
 };
 
-struct opening *
-opening_new(const struct opening_target *target)
+struct handshake *
+handshake_new(const struct handshake_target *target)
 {
-    struct opening *o = mem_calloc(1, sizeof *o);
+    struct handshake *o = mem_calloc(1, sizeof *o);
     o->target = *target;
     o->fd = dial_begin(target->address, target->address_size);
     o->dial_error = o->fd < 0 ? errno : 0;
@@ -41,7 +41,7 @@ opening_new(const struct opening_target *target)
 }
 
 void
-opening_free(struct opening *o)
+handshake_free(struct handshake *o)
 {
     if (o == NULL)
         return;
@@ -54,38 +54,38 @@ opening_free(struct opening *o)
 }
 
 int
-opening_fd(const struct opening *o)
+handshake_fd(const struct handshake *o)
 {
     return o->fd;
 }
 
 short
-opening_events(const struct opening *o)
+handshake_events(const struct handshake *o)
 {
     return o->events;
 }
 
-enum opening_stage
-opening_stage(const struct opening *o)
+enum handshake_stage
+handshake_stage(const struct handshake *o)
 {
     return o->stage;
 }
 
 bool
-opening_has_heard(const struct opening *o)
+handshake_has_received(const struct handshake *o)
 {
     return o->ssl != NULL && BIO_number_read(SSL_get_rbio(o->ssl)) > 0;
 }
 
 /* The request waits in out until TLS is there. */
 static enum status
-begin_tls(struct opening *o)
+begin_tls(struct handshake *o)
 {
     uint8_t nonce[16];
     uint8_t key[25] = {0};
     o->ssl = SSL_new(o->target.tls);
     if (o->ssl == NULL || SSL_set_fd(o->ssl, o->fd) != 1 ||
-        trust_expect(o->ssl, o->target.host, &o->fault) != ST_OK)
+        client_tls_expect_name(o->ssl, o->target.host, &o->fault) != ST_OK)
         return ST_NOMEM;
     (void)RAND_bytes(nonce, sizeof nonce);
     base64_encode(slice_of(nonce, sizeof nonce), key);
@@ -94,12 +94,12 @@ begin_tls(struct opening *o)
                  "Connection: Upgrade\r\nSec-WebSocket-Key: %s\r\n"
                  "Sec-WebSocket-Version: 13\r\n\r\n",
                  o->target.queue, o->target.host, (const char *)key);
-    o->stage = OPENING_TLS;
+    o->stage = HANDSHAKE_TLS;
     return ST_OK;
 }
 
 static enum status
-step_dial(struct opening *o, struct bytes *why)
+step_dial(struct handshake *o, struct bytes *reason)
 {
     int error = o->dial_error;
     socklen_t size = sizeof error;
@@ -107,20 +107,20 @@ step_dial(struct opening *o, struct bytes *why)
         error = errno;
     if (error == 0)
         return begin_tls(o);
-    bytes_put_text(why, strerror(error));
+    bytes_put_text(reason, strerror(error));
     return ST_CLOSED;
 }
 
 /* After SSL_connect, SSL_write or SSL_read: ST_AGAIN when it waits for the socket. */
 static enum status
-judge(struct opening *o, int rc, struct bytes *why)
+judge(struct handshake *o, int rc, struct bytes *why)
 {
     int what = SSL_get_error(o->ssl, rc);
     int reason = ERR_GET_REASON(ERR_peek_error());
     o->events = what == SSL_ERROR_WANT_WRITE ? POLLOUT : POLLIN;
     if (what == SSL_ERROR_WANT_READ || what == SSL_ERROR_WANT_WRITE)
         return ST_AGAIN;
-    const struct trust_wanted wanted = {
+    const struct client_tls_target wanted = {
         .host = o->target.host,
         .ca = o->target.ca,
         .port = o->target.is_https ? "admin port (admin-listen)"
@@ -128,11 +128,11 @@ judge(struct opening *o, int rc, struct bytes *why)
         .has_flags = o->target.has_flags,
     };
     if (o->fault.error != X509_V_OK) {
-        trust_explain(&o->fault, &wanted, why);
+        client_tls_explain(&o->fault, &wanted, why);
         return ST_INVALID;
     }
     bool is_end = what != SSL_ERROR_SSL || reason == SSL_R_UNEXPECTED_EOF_WHILE_READING;
-    if (is_end && !opening_has_heard(o) && !o->target.is_https) {
+    if (is_end && !handshake_has_received(o) && !o->target.is_https) {
         bytes_put_text(why,
                        "the node took the connection and ended it: it knows no leader "
                        "now, or has no room");
@@ -148,88 +148,88 @@ judge(struct opening *o, int rc, struct bytes *why)
 }
 
 static enum status
-step_tls(struct opening *o, struct bytes *why)
+step_tls(struct handshake *o, struct bytes *reason)
 {
     ERR_clear_error();
     int rc = SSL_connect(o->ssl);
     if (rc != 1)
-        return judge(o, rc, why);
-    o->stage = OPENING_UPGRADE;
+        return judge(o, rc, reason);
+    o->stage = HANDSHAKE_UPGRADE;
     return ST_OK;
 }
 
 /* The head of an answer is whole: is it the one that was wanted? */
 static enum status
-read_answer(const struct opening *o, struct bytes *why)
+read_reply(const struct handshake *o, struct bytes *reason)
 {
     if (memcmp(o->in.data, "HTTP/1.1 101", 12) == 0)
         return ST_OK;
     bool is_unknown = memcmp(o->in.data, "HTTP/1.1 400", 12) == 0;
     if (is_unknown && o->target.queue[0] != '\0')
-        bytes_printf(why,
+        bytes_printf(reason,
                      "the server has no queue %s ('queue list' on a node has them)",
                      o->target.queue);
     else if (is_unknown)
-        bytes_printf(why,
+        bytes_printf(reason,
                      "the server has no queue for the host name %s: it begins with the "
                      "queue's name ('queue list' on a node has them); %s gives "
                      "another one than the URL",
                      o->target.host,
                      o->target.has_flags ? "--host" : "the option host");
     else
-        bytes_printf(why, "what answers there is no queue: '%.*s'",
+        bytes_printf(reason, "what answers there is no queue: '%.*s'",
                      (int)strcspn((const char *)o->in.data, "\r\n"),
                      (const char *)o->in.data);
     return is_unknown ? ST_NOTFOUND : ST_DENIED;
 }
 
 static enum status
-step_upgrade(struct opening *o, struct bytes *why)
+step_upgrade(struct handshake *o, struct bytes *reason)
 {
     int n;
     ERR_clear_error();
     while (o->out.size > 0) { /* bound: the request */
         n = SSL_write(o->ssl, o->out.data, (int)o->out.size);
         if (n <= 0)
-            return judge(o, n, why);
+            return judge(o, n, reason);
         memmove(o->out.data, o->out.data + n, o->out.size - (size_t)n);
         o->out.size -= (size_t)n;
     }
-    for (;;) { /* bound: HEAD_MAX */
+    for (;;) { /* bound: HEADER_MAX */
         const uint8_t *end =
             o->in.size >= 12 ? memmem(o->in.data, o->in.size, "\r\n\r\n", 4) : NULL;
         if (end != NULL) {
-            enum status st = read_answer(o, why);
-            size_t head = (size_t)(end - o->in.data) + 4;
-            memmove(o->in.data, o->in.data + head, o->in.size - head);
-            o->in.size -= head;
+            enum status st = read_reply(o, reason);
+            size_t header = (size_t)(end - o->in.data) + 4;
+            memmove(o->in.data, o->in.data + header, o->in.size - header);
+            o->in.size -= header;
             return st;
         }
-        if (o->in.size >= HEAD_MAX) {
-            bytes_put_text(why, "what answers there is no queue");
+        if (o->in.size >= HEADER_MAX) {
+            bytes_put_text(reason, "what answers there is no queue");
             return ST_DENIED;
         }
-        bytes_reserve(&o->in, HEAD_MAX);
-        n = SSL_read(o->ssl, o->in.data + o->in.size, HEAD_MAX);
+        bytes_reserve(&o->in, HEADER_MAX);
+        n = SSL_read(o->ssl, o->in.data + o->in.size, HEADER_MAX);
         if (n <= 0)
-            return judge(o, n, why);
+            return judge(o, n, reason);
         o->in.size += (size_t)n;
     }
 }
 
 enum status
-opening_step(struct opening *o, struct bytes *why)
+handshake_step(struct handshake *o, struct bytes *reason)
 {
     enum status st = ST_OK;
-    if (o->stage == OPENING_DIAL)
-        st = step_dial(o, why);
-    if (st == ST_OK && o->stage == OPENING_TLS)
-        st = step_tls(o, why);
-    return st == ST_OK && !o->target.is_https ? step_upgrade(o, why) : st;
+    if (o->stage == HANDSHAKE_DIAL)
+        st = step_dial(o, reason);
+    if (st == ST_OK && o->stage == HANDSHAKE_TLS)
+        st = step_tls(o, reason);
+    return st == ST_OK && !o->target.is_https ? step_upgrade(o, reason) : st;
 }
 
 struct wsclient *
-opening_take(struct opening *o)
+handshake_take(struct handshake *o)
 {
     (void)SSL_set_app_data(o->ssl, NULL); /* the fault ends with o */
     struct wsclient *c = wsclient_new(o->fd, o->ssl, slice_of(o->in.data, o->in.size));
@@ -239,7 +239,7 @@ opening_take(struct opening *o)
 }
 
 struct ssl_st *
-opening_take_tls(struct opening *o)
+handshake_take_tls(struct handshake *o)
 {
     SSL *ssl = o->ssl;
     (void)SSL_set_app_data(ssl, NULL);

@@ -11,31 +11,32 @@
 
 /* A link that only finds out whether the queue can be reached. */
 struct probe {
-    struct link link;
+    struct connection connection;
     struct holdfast_error *error;
     int code;
 };
 
 static void
-probe_failed_cb(struct link *l, const struct holdfast_error *why)
+probe_failed_cb(struct connection *l, const struct holdfast_error *reason)
 {
-    struct probe *p = CONTAINER_OF(l, struct probe, link);
-    p->code = client_fail(p->error, why->code, "%s", why->reason);
+    struct probe *p = CONTAINER_OF(l, struct probe, connection);
+    p->code = client_fail(p->error, reason->code, "%s", reason->reason);
     l->is_over = true;
 }
 
 static int
 reach_queue(struct holdfast *client, struct holdfast_error *error)
 {
-    static const struct link_role role = {.give_up_cb = probe_failed_cb};
-    struct probe p = {.link = {.client = client, .role = &role, .is_needed = true},
-                      .error = error};
+    static const struct connection_role role = {.fail_cb = probe_failed_cb};
+    struct probe p = {
+        .connection = {.client = client, .role = &role, .is_needed = true},
+        .error = error};
     client_lock(client);
-    int code = link_start(&p.link, error);
+    int code = connection_start(&p.connection, error);
     client_unlock(client);
     if (code != 0)
         return code;
-    link_join(&p.link);
+    connection_join(&p.connection);
     return p.code;
 }
 

@@ -121,20 +121,20 @@ struct holdfast_publication {
     uint32_t timeout_ms; /* then this publish is given up; default: never */
 };
 
-struct holdfast_receipt {
+struct holdfast_publish_result {
     char id[HOLDFAST_ID_SIZE];
     uint32_t subscribers; /* with is_copy, in place of the id: how many got it */
 };
 
 /* Called on a thread of the library. One of receipt and error is NULL. */
-typedef void holdfast_confirm_cb(const struct holdfast_receipt *receipt,
+typedef void holdfast_confirm_cb(const struct holdfast_publish_result *result,
                                  const struct holdfast_error *error,
                                  void *context);
 
-/* Waits until the queue has confirmed the message. ret_receipt may be NULL. */
+/* Waits until the queue has confirmed the message. ret_result may be NULL. */
 int holdfast_publish(struct holdfast *client,
                      const struct holdfast_publication *message,
-                     struct holdfast_receipt *ret_receipt,
+                     struct holdfast_publish_result *ret_result,
                      struct holdfast_error *error);
 /* Waits only for room. If it returns 0, confirm is called exactly once; else never. */
 int holdfast_publish_async(struct holdfast *client,

@@ -35,26 +35,27 @@ is_of_role(const struct fields *f, const char *role)
 }
 
 bool
-login_of_role(struct slice text, const char *role, struct login *ret_login)
+login_of_role(struct slice text, const char *role, struct client_login *ret_login)
 {
     struct fields f;
-    struct login login = {.username = ""};
+    struct client_login login = {.username = ""};
     if (!fields_parse(&f, text))
         return false;
     (void)descend(&f, "logins");
-    bool is_good = (descend(&f, role) || is_of_role(&f, role)) &&
-                   fields_copy(&f, "username", login.username, sizeof login.username) &&
-                   fields_copy(&f, "password", login.password, sizeof login.password) &&
-                   login.username[0] != '\0';
-    if (is_good)
+    bool is_valid =
+        (descend(&f, role) || is_of_role(&f, role)) &&
+        fields_copy(&f, "username", login.username, sizeof login.username) &&
+        fields_copy(&f, "password", login.password, sizeof login.password) &&
+        login.username[0] != '\0';
+    if (is_valid)
         *ret_login = login;
     explicit_bzero(&login, sizeof login);
-    return is_good;
+    return is_valid;
 }
 
 void
 login_put(struct json_writer *w,
-          const struct login *login,
+          const struct client_login *login,
           const char *role,
           bool is_copy)
 {

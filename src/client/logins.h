@@ -8,7 +8,7 @@
 #define LOGIN_ROLES 3
 const char *login_role(size_t i); /* "publisher", "subscriber", "admin" */
 
-struct login {
+struct client_login {
     char username[129];
     char password[129];
 };
@@ -18,10 +18,10 @@ struct login {
 enum status login_read_file(const char *path, struct bytes *out) MUST_USE;
 /* text: the JSON of queue create, its "logins" alone, the JSON of login rotate, or one
  * name and password for whatever role. False: there is no such login in it. */
-bool login_of_role(struct slice text, const char *role, struct login *ret_login);
+bool login_of_role(struct slice text, const char *role, struct client_login *ret_login);
 /* The members that every login request has. */
 void login_put(struct json_writer *w,
-               const struct login *login,
+               const struct client_login *login,
                const char *role,
                bool is_copy);
 

@@ -13,10 +13,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#define FRAME_MOST_BYTES (1u << 20) /* the highest max-ws-msg-len */
-#define DEDUPID_BYTES    18         /* random ones, before base64 */
-#define TYPE_BINARY      2
-#define TRACEPARENT      "traceparent"
+#define FRAME_MAX_BYTES (1u << 20) /* the highest max-ws-msg-len */
+#define DEDUPID_BYTES   18         /* random ones, before base64 */
+#define TYPE_BINARY     2
+#define TRACEPARENT     "traceparent"
 
 /* --- Out --- */
 
@@ -123,36 +123,36 @@ message_make_request(const struct holdfast_publication *m,
                      struct bytes *out,
                      struct holdfast_error *error)
 {
-    struct holdfast_publication whole = *m;
+    struct holdfast_publication complete = *m;
     uint8_t noise[DEDUPID_BYTES];
     char dedupid[DEDUPID_BYTES / 3 * 4 + 1] = "";
     struct json_writer w;
     const char *fault = find_fault(m);
     if (fault != NULL)
         return client_fail(error, HOLDFAST_INVALID, "%s", fault);
-    if (body_of(m).size > FRAME_MOST_BYTES)
+    if (body_of(m).size > FRAME_MAX_BYTES)
         return message_fail_too_large(error);
     if (!has_dedupid) {
-        whole.dedupid = NULL;
+        complete.dedupid = NULL;
     } else if (m->dedupid == NULL) {
         if (getentropy(noise, sizeof noise) != 0)
             return client_fail(error, HOLDFAST_SYSTEM, "getentropy: %s",
                                strerror(errno));
         base64_encode(slice_of(noise, sizeof noise), (uint8_t *)dedupid);
-        whole.dedupid = dedupid;
+        complete.dedupid = dedupid;
     }
     json_write_begin(&w, out);
     json_object_begin(&w, NULL);
-    message_put(&w, &whole);
+    message_put(&w, &complete);
     json_object_end(&w);
-    return out->size > FRAME_MOST_BYTES ? message_fail_too_large(error) : 0;
+    return out->size > FRAME_MAX_BYTES ? message_fail_too_large(error) : 0;
 }
 
 /* --- In --- */
 
 /* A string of the frame, unescaped; NULL for NULL. */
 static const char *
-keep_text(struct delivery *d, const struct slice *raw)
+keep_text(struct client_delivery *d, const struct slice *raw)
 {
     size_t begin = d->texts.size;
     if (raw == NULL)
@@ -164,22 +164,22 @@ keep_text(struct delivery *d, const struct slice *raw)
 
 /* It is the first of the texts. */
 static bool
-keep_body(struct delivery *d, struct slice raw)
+keep_body(struct client_delivery *d, struct slice raw)
 {
     struct bytes encoded = {0};
     json_unescape_loosely(raw, d->message.is_binary ? &encoded : &d->texts);
-    bool is_good =
+    bool is_valid =
         !d->message.is_binary ||
         base64_decode(slice_of(encoded.data, encoded.size), &d->texts) == ST_OK;
     bytes_fini(&encoded);
     d->message.size = d->texts.size;
     bytes_put_u8(&d->texts, 0);
     d->message.body = (const char *)d->texts.data;
-    return is_good;
+    return is_valid;
 }
 
 static void
-keep_attributes(struct delivery *d, struct slice object)
+keep_attributes(struct client_delivery *d, struct slice object)
 {
     struct json_walk walk;
     struct json_item item;
@@ -201,11 +201,11 @@ keep_attributes(struct delivery *d, struct slice object)
 }
 
 bool
-delivery_init(struct delivery *d, const char *json)
+delivery_init(struct client_delivery *d, const char *json)
 {
     struct holdfast_message *m = &d->message;
     struct fields f;
-    *d = (struct delivery){.message.json = json};
+    *d = (struct client_delivery){.message.json = json};
     if (!fields_parse(&f, slice_from_text(json)))
         return false;
     /* The texts never move: with its NUL, each is shorter than it was with its quotes. */
@@ -232,7 +232,7 @@ delivery_init(struct delivery *d, const char *json)
 }
 
 void
-delivery_fini(struct delivery *d)
+delivery_fini(struct client_delivery *d)
 {
     bytes_fini(&d->texts);
     bytes_fini(&d->attributes);
@@ -242,9 +242,9 @@ delivery_fini(struct delivery *d)
 static void
 keep_reason(struct holdfast_message *message, const char *reason)
 {
-    struct delivery *d = CONTAINER_OF(message, struct delivery, message);
+    struct client_delivery *d = CONTAINER_OF(message, struct client_delivery, message);
     size_t size = reason != NULL ? strnlen(reason, LIMIT_REASON_BYTES) : 0;
-    size = utf8_head(slice_of(reason, size), size).size;
+    size = utf8_prefix(slice_of(reason, size), size).size;
     for (size_t i = 0; i < size; i++)
         d->reason[i] = (unsigned char)reason[i] < ' ' ? ' ' : reason[i];
     d->reason[size] = '\0';

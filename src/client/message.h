@@ -7,7 +7,7 @@
 #include "client/holdfast.h"
 
 /* What a handler is given, and what it points to. */
-struct delivery {
+struct client_delivery {
     struct holdfast_message message;
     struct bytes texts;
     struct bytes attributes;             /* an array of struct holdfast_attribute */
@@ -28,7 +28,7 @@ int message_fail_too_large(struct holdfast_error *error);
 
 /* json is borrowed until delivery_fini(), which is due in any case. False: it is no
  * message. */
-bool delivery_init(struct delivery *d, const char *json) MUST_USE;
-void delivery_fini(struct delivery *d);
+bool delivery_init(struct client_delivery *d, const char *json) MUST_USE;
+void delivery_fini(struct client_delivery *d);
 
 #endif

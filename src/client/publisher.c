@@ -15,9 +15,9 @@
 
 #include <sys/param.h>
 
-#define PENDING_MOST_BYTES (64u << 20)
-#define FEED_BYTES         (64u << 10) /* handed to the socket at once */
-#define FITS_BYTES         1024        /* the lowest max-ws-msg-len */
+#define PENDING_MAX_BYTES (64u << 20)
+#define FEED_BYTES        (64u << 10) /* handed to the socket at once */
+#define FITS_BYTES        1024        /* the lowest max-ws-msg-len */
 
 struct publish {
     struct list_node node;
@@ -35,12 +35,12 @@ struct outcome {
     struct holdfast *client;
     bool is_known;
     int code;
-    struct holdfast_receipt *receipt;
+    struct holdfast_publish_result *result;
     struct holdfast_error *error;
 };
 
 struct publisher {
-    struct link link;
+    struct connection connection;
     struct list unsent;
     struct list sent;
     size_t count; /* of both lists */
@@ -53,9 +53,9 @@ struct publisher {
 };
 
 static struct publisher *
-publisher_of(struct link *l)
+publisher_of(struct connection *l)
 {
-    return CONTAINER_OF(l, struct publisher, link);
+    return CONTAINER_OF(l, struct publisher, connection);
 }
 
 static struct publish *
@@ -84,25 +84,25 @@ set_outcome(struct outcome *o, const struct holdfast_error *error)
 static void
 report(struct publisher *p,
        struct publish *x,
-       const struct holdfast_receipt *receipt,
+       const struct holdfast_publish_result *result,
        const struct holdfast_error *error)
 {
     if (x->confirm_cb == NULL)
         return;
-    client_unlock(p->link.client);
-    x->confirm_cb(receipt, error, x->context);
-    client_lock(p->link.client);
+    client_unlock(p->connection.client);
+    x->confirm_cb(result, error, x->context);
+    client_lock(p->connection.client);
     x->confirm_cb = NULL;
     x->deadline_ms = CLIENT_NEVER;
     p->unreported--;
-    link_announce(&p->link);
+    connection_announce(&p->connection);
 }
 
 static void
-report_unconfirmed(struct publisher *p, struct publish *x, int code, const char *why)
+report_unconfirmed(struct publisher *p, struct publish *x, int code, const char *reason)
 {
     struct holdfast_error error;
-    (void)client_fail(&error, code, "%s%s", why,
+    (void)client_fail(&error, code, "%s%s", reason,
                       x->first_sent_ms != 0 ? "; the message may have been stored"
                                             : "");
     report(p, x, NULL, &error);
@@ -115,7 +115,7 @@ forget(struct publisher *p, struct publish *x)
     p->count--;
     p->size_bytes -= x->request.size;
     publish_free(x);
-    link_announce(&p->link);
+    connection_announce(&p->connection);
 }
 
 static void
@@ -125,7 +125,7 @@ report_login(struct publisher *p, const struct holdfast_error *error)
         return;
     set_outcome(p->login, error);
     p->login = NULL;
-    link_announce(&p->link);
+    connection_announce(&p->connection);
 }
 
 static void
@@ -144,7 +144,7 @@ expire(struct publisher *p, struct list *list, uint64_t now_ms)
 }
 
 static uint64_t
-tick_cb(struct link *l, uint64_t now_ms)
+tick_cb(struct connection *l, uint64_t now_ms)
 {
     struct publisher *p = publisher_of(l);
     if (now_ms >= p->deadline_ms) {
@@ -164,7 +164,8 @@ tick_cb(struct link *l, uint64_t now_ms)
 static bool
 is_too_old(const struct publisher *p, const struct publish *x, uint64_t now_ms)
 {
-    uint64_t window_ms = (uint64_t)p->link.client->options.dedup_window_secs * 1000;
+    uint64_t window_ms =
+        (uint64_t)p->connection.client->options.dedup_window_secs * 1000;
     return x->has_dedupid && now_ms - x->first_sent_ms > window_ms / 10 * 9;
 }
 
@@ -178,14 +179,14 @@ is_trying_size(const struct publisher *p)
 }
 
 static void
-feed_cb(struct link *l)
+feed_cb(struct connection *l)
 {
     struct publisher *p = publisher_of(l);
     for (size_t fed_bytes = 0; !list_is_empty(&p->unsent) && !is_trying_size(p);) {
         struct publish *x = publish_of(list_first(&p->unsent));
         uint64_t now = now_monotonic_ms();
         if (fed_bytes >= FEED_BYTES) {
-            link_wake(l);
+            connection_wake(l);
             return;
         }
         if (x->first_sent_ms == 0)
@@ -195,32 +196,32 @@ feed_cb(struct link *l)
                 p, x, HOLDFAST_UNCERTAIN,
                 "the outage was longer than the queue remembers a dedupid");
             forget(p, x);
-            link_wake(l); /* it may have been the last */
+            connection_wake(l); /* it may have been the last */
             continue;
         }
         list_remove(&x->node);
         list_push_back(&p->sent, &x->node);
-        link_request(l, slice_of(x->request.data, x->request.size));
+        connection_request(l, slice_of(x->request.data, x->request.size));
         fed_bytes += x->request.size;
     }
 }
 
 /* A publish that is refused is never repeated: later ones have passed it by now. */
 static bool
-take_cb(struct link *l, const struct fields *frame)
+take_cb(struct connection *l, const struct fields *frame)
 {
     struct publisher *p = publisher_of(l);
     struct holdfast_error error;
     if (fields_find(frame, "status", JSON_STRING) == NULL)
         return true; /* something that a later server tells */
     struct publish *x = publish_of(list_first(&p->sent)); /* the link counts answers */
-    struct holdfast_receipt receipt = {
+    struct holdfast_publish_result result = {
         .subscribers = (uint32_t)fields_number(frame, "subscribers")};
-    if (link_read_refusal(frame, &error) != 0)
+    if (connection_read_refusal(frame, &error) != 0)
         report(p, x, NULL, &error);
     else if (l->client->options.is_copy ||
-             fields_copy(frame, "id", receipt.id, sizeof receipt.id))
-        report(p, x, &receipt, NULL);
+             fields_copy(frame, "id", result.id, sizeof result.id))
+        report(p, x, &result, NULL);
     else
         return false;
     p->fits_bytes = MAX(p->fits_bytes, x->request.size);
@@ -270,7 +271,7 @@ take_back_sent(struct publisher *p)
 }
 
 static void
-lost_cb(struct link *l, uint16_t close_code)
+lost_cb(struct connection *l, uint16_t close_code)
 {
     if (close_code == WSCLIENT_TOO_LONG && !list_is_empty(&publisher_of(l)->sent))
         refuse_longest(publisher_of(l));
@@ -279,16 +280,16 @@ lost_cb(struct link *l, uint16_t close_code)
 
 /* Of those that are pending now. A later publish has the link try again. */
 static void
-give_up_cb(struct link *l, const struct holdfast_error *why)
+fail_cb(struct connection *l, const struct holdfast_error *reason)
 {
     struct publisher *p = publisher_of(l);
     take_back_sent(p);
-    if (why->code == HOLDFAST_CLOSED && p->count > 0)
+    if (reason->code == HOLDFAST_CLOSED && p->count > 0)
         l->client->has_left_undone = true;
-    report_login(p, why);
+    report_login(p, reason);
     for (size_t left = p->count; left > 0; left--) {
         struct publish *x = publish_of(list_first(&p->unsent));
-        report_unconfirmed(p, x, why->code, why->reason);
+        report_unconfirmed(p, x, reason->code, reason->reason);
         forget(p, x);
     }
 }
@@ -298,23 +299,23 @@ give_up_cb(struct link *l, const struct holdfast_error *why)
 static int
 start(struct holdfast *client, struct holdfast_error *error)
 {
-    static const struct link_role role = {
+    static const struct connection_role role = {
         .name = "publisher",
         .tick_cb = tick_cb,
         .feed_cb = feed_cb,
         .take_cb = take_cb,
         .lost_cb = lost_cb,
-        .give_up_cb = give_up_cb,
+        .fail_cb = fail_cb,
     };
     if (client->publisher != NULL)
         return 0;
     struct publisher *p = mem_calloc(1, sizeof *p);
-    p->link = (struct link){
+    p->connection = (struct connection){
         .client = client, .role = &role, .login = &client->publisher_login};
     p->fits_bytes = FITS_BYTES;
     list_init(&p->unsent);
     list_init(&p->sent);
-    int code = link_start(&p->link, error);
+    int code = connection_start(&p->connection, error);
     if (code == 0)
         client->publisher = p;
     else
@@ -326,7 +327,7 @@ start(struct holdfast *client, struct holdfast_error *error)
 static bool
 is_in_callback(const struct publisher *p)
 {
-    return p != NULL && pthread_equal(p->link.thread, pthread_self()) != 0;
+    return p != NULL && pthread_equal(p->connection.thread, pthread_self()) != 0;
 }
 
 static int
@@ -341,27 +342,27 @@ check_may_wait(struct holdfast *client, struct holdfast_error *error)
 }
 
 static bool
-has_room(const struct publisher *p)
+has_capacity(const struct publisher *p)
 {
-    return p->count < p->link.client->options.max_pending &&
-           p->size_bytes < PENDING_MOST_BYTES;
+    return p->count < p->connection.client->options.max_pending &&
+           p->size_bytes < PENDING_MAX_BYTES;
 }
 
 static int
 append(struct publisher *p, struct publish *x, struct holdfast_error *error)
 {
-    while (!has_room(p) && !p->link.is_over && !is_in_callback(p))
-        if (!link_await(&p->link, x->deadline_ms))
+    while (!has_capacity(p) && !p->connection.is_over && !is_in_callback(p))
+        if (!connection_await(&p->connection, x->deadline_ms))
             return client_fail(error, HOLDFAST_TIMEOUT,
                                "not sent in time: too many publishes are pending");
-    if (p->link.is_over)
+    if (p->connection.is_over)
         return client_fail(error, HOLDFAST_CLOSED, "the client was closed");
     list_push_back(&p->unsent, &x->node);
     p->count++;
     p->unreported++;
     p->size_bytes += x->request.size;
     p->deadline_ms = MIN(p->deadline_ms, x->deadline_ms);
-    link_wake(&p->link);
+    connection_wake(&p->connection);
     return 0;
 }
 
@@ -393,14 +394,14 @@ holdfast_publish_async(struct holdfast *client,
 }
 
 static void
-outcome_cb(const struct holdfast_receipt *receipt,
+outcome_cb(const struct holdfast_publish_result *result,
            const struct holdfast_error *error,
            void *context)
 {
     struct outcome *o = context;
     client_lock(o->client);
-    if (receipt != NULL && o->receipt != NULL)
-        *o->receipt = *receipt;
+    if (result != NULL && o->result != NULL)
+        *o->result = *result;
     set_outcome(o, error);
     client_unlock(o->client);
 }
@@ -410,7 +411,7 @@ await_outcome(const struct outcome *o)
 {
     client_lock(o->client);
     while (!o->is_known)
-        (void)link_await(&o->client->publisher->link, CLIENT_NEVER);
+        (void)connection_await(&o->client->publisher->connection, CLIENT_NEVER);
     client_unlock(o->client);
     return o->code;
 }
@@ -418,10 +419,10 @@ await_outcome(const struct outcome *o)
 int
 holdfast_publish(struct holdfast *client,
                  const struct holdfast_publication *message,
-                 struct holdfast_receipt *ret_receipt,
+                 struct holdfast_publish_result *ret_result,
                  struct holdfast_error *error)
 {
-    struct outcome o = {.client = client, .receipt = ret_receipt, .error = error};
+    struct outcome o = {.client = client, .result = ret_result, .error = error};
     int code = check_may_wait(client, error);
     if (code == 0)
         code = holdfast_publish_async(client, message, outcome_cb, &o, error);
@@ -434,7 +435,7 @@ holdfast_flush(struct holdfast *client, struct holdfast_error *error)
     int code = check_may_wait(client, error);
     client_lock(client);
     while (code == 0 && client->publisher != NULL && client->publisher->unreported > 0)
-        (void)link_await(&client->publisher->link, CLIENT_NEVER);
+        (void)connection_await(&client->publisher->connection, CLIENT_NEVER);
     client_unlock(client);
     return code;
 }
@@ -456,11 +457,11 @@ publisher_close(struct publisher *p)
 {
     if (p == NULL)
         return;
-    client_lock(p->link.client);
+    client_lock(p->connection.client);
     p->is_closing = true;
-    link_wake(&p->link);
-    client_unlock(p->link.client);
-    link_join(&p->link);
+    connection_wake(&p->connection);
+    client_unlock(p->connection.client);
+    connection_join(&p->connection);
     LIST_FOREACH_SAFE (node, &p->sent) /* given up, and never answered */
         publish_free(publish_of(node));
     mem_free(p);

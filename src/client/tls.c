@@ -11,7 +11,7 @@
 #define NODE_DOMAIN ".holdfast.internal" /* cluster/tls.h: node-ID and this */
 
 struct ssl_ctx_st *
-trust_new(const char *ca)
+client_tls_new(const char *ca)
 {
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
     if (context == NULL)
@@ -29,7 +29,7 @@ trust_new(const char *ca)
 
 /* Its host names, with commas between, as many as there is room for. */
 static void
-read_names(const X509 *cert, struct trust_fault *fault)
+read_names(const X509 *cert, struct client_tls_error *fault)
 {
     GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name, NULL, NULL);
     size_t used = 0;
@@ -54,23 +54,25 @@ read_names(const X509 *cert, struct trust_fault *fault)
 }
 
 static int
-verify_cb(int is_good, X509_STORE_CTX *store)
+verify_cb(int is_valid, X509_STORE_CTX *store)
 {
     const SSL *ssl =
         X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
-    struct trust_fault *fault = ssl != NULL ? SSL_get_app_data(ssl) : NULL;
+    struct client_tls_error *fault = ssl != NULL ? SSL_get_app_data(ssl) : NULL;
     const X509 *cert = X509_STORE_CTX_get0_cert(store);
-    if (is_good == 1 || fault == NULL || cert == NULL)
-        return is_good;
+    if (is_valid == 1 || fault == NULL || cert == NULL)
+        return is_valid;
     fault->error = X509_STORE_CTX_get_error(store);
     (void)X509_NAME_get_text_by_NID(X509_get_issuer_name(cert), NID_commonName,
                                     fault->signer, sizeof fault->signer);
     read_names(cert, fault);
-    return is_good;
+    return is_valid;
 }
 
 enum status
-trust_expect(struct ssl_st *ssl, const char *name, struct trust_fault *fault)
+client_tls_expect_name(struct ssl_st *ssl,
+                       const char *name,
+                       struct client_tls_error *fault)
 {
     unsigned char numeric[16];
     bool is_numeric = inet_pton(AF_INET, name, numeric) == 1 ||
@@ -87,9 +89,9 @@ trust_expect(struct ssl_st *ssl, const char *name, struct trust_fault *fault)
 }
 
 void
-trust_explain(const struct trust_fault *fault,
-              const struct trust_wanted *wanted,
-              struct bytes *out)
+client_tls_explain(const struct client_tls_error *fault,
+                   const struct client_tls_target *wanted,
+                   struct bytes *out)
 {
     const char *ca = wanted->ca;
     const char *ca_option = wanted->has_flags ? "--ca FILE" : "the option ca";

@@ -10,26 +10,26 @@
 static int
 compare_id_cb(const void *id, const struct tree_node *node)
 {
-    return strcmp(id, CONTAINER_OF(node, struct held, by_id)->id);
+    return strcmp(id, CONTAINER_OF(node, struct unacked, by_id)->id);
 }
 
 static int
 compare_cb(const struct tree_node *a, const struct tree_node *b)
 {
-    return compare_id_cb(CONTAINER_OF(a, struct held, by_id)->id, b);
+    return compare_id_cb(CONTAINER_OF(a, struct unacked, by_id)->id, b);
 }
 
-static struct held *
-find(const struct holding *h, const char *id)
+static struct unacked *
+find(const struct unacked_set *h, const char *id)
 {
     struct tree_node *node = tree_find(&h->by_id, id, compare_id_cb);
-    return node != NULL ? CONTAINER_OF(node, struct held, by_id) : NULL;
+    return node != NULL ? CONTAINER_OF(node, struct unacked, by_id) : NULL;
 }
 
-static struct held *
-held_new(const struct fields *frame)
+static struct unacked *
+unacked_new(const struct fields *frame)
 {
-    struct held *x = mem_calloc(1, sizeof *x + frame->text.size + 1);
+    struct unacked *x = mem_calloc(1, sizeof *x + frame->text.size + 1);
     uint64_t deliveries = fields_number(frame, "deliveries");
     x->json = memcpy(x + 1, frame->text.data, frame->text.size);
     x->deliveries = deliveries != 0 ? deliveries : 1;
@@ -38,7 +38,7 @@ held_new(const struct fields *frame)
 }
 
 static void
-enter(struct holding *h, struct held *x, enum held_state state)
+enter(struct unacked_set *h, struct unacked *x, enum unacked_state state)
 {
     x->state = state;
     list_push_back(&h->in[state], &x->in_state);
@@ -46,7 +46,7 @@ enter(struct holding *h, struct held *x, enum held_state state)
 }
 
 static void
-leave(struct holding *h, struct held *x)
+leave(struct unacked_set *h, struct unacked *x)
 {
     list_remove(&x->in_state);
     h->count[x->state]--;
@@ -55,45 +55,45 @@ leave(struct holding *h, struct held *x)
 }
 
 static void
-insert(struct holding *h, struct held *x)
+insert(struct unacked_set *h, struct unacked *x)
 {
-    enter(h, x, HELD_WAITING);
+    enter(h, x, UNACKED_WAITING);
     if (x->id[0] != '\0')
         tree_insert(&h->by_id, &x->by_id);
 }
 
 void
-holding_init(struct holding *h)
+unacked_set_init(struct unacked_set *h)
 {
-    *h = (struct holding){.count = {0}};
-    for (int i = 0; i < HELD_STATES; i++)
+    *h = (struct unacked_set){.count = {0}};
+    for (int i = 0; i < UNACKED_STATES; i++)
         list_init(&h->in[i]);
     tree_init(&h->by_id, compare_cb);
 }
 
 void
-holding_fini(struct holding *h)
+unacked_set_fini(struct unacked_set *h)
 {
-    for (int i = 0; i < HELD_STATES; i++)
-        holding_forget_all(h, (enum held_state)i);
+    for (int i = 0; i < UNACKED_STATES; i++)
+        unacked_set_forget_all(h, (enum unacked_state)i);
 }
 
-struct held *
-holding_first(const struct holding *h, enum held_state state)
+struct unacked *
+unacked_set_first(const struct unacked_set *h, enum unacked_state state)
 {
     struct list_node *node = list_first(&h->in[state]);
-    return node != NULL ? CONTAINER_OF(node, struct held, in_state) : NULL;
+    return node != NULL ? CONTAINER_OF(node, struct unacked, in_state) : NULL;
 }
 
 void
-holding_move(struct holding *h, struct held *x, enum held_state state)
+unacked_set_move(struct unacked_set *h, struct unacked *x, enum unacked_state state)
 {
     leave(h, x);
     enter(h, x, state);
 }
 
 void
-holding_forget(struct holding *h, struct held *x)
+unacked_set_forget(struct unacked_set *h, struct unacked *x)
 {
     leave(h, x);
     if (tree_is_linked(&x->by_id))
@@ -102,38 +102,39 @@ holding_forget(struct holding *h, struct held *x)
 }
 
 void
-holding_forget_all(struct holding *h, enum held_state state)
+unacked_set_forget_all(struct unacked_set *h, enum unacked_state state)
 {
     LIST_FOREACH_SAFE (node, &h->in[state])
-        holding_forget(h, CONTAINER_OF(node, struct held, in_state));
+        unacked_set_forget(h, CONTAINER_OF(node, struct unacked, in_state));
 }
 
 void
-holding_withdraw(struct holding *h, const char *id)
+unacked_set_withdraw(struct unacked_set *h, const char *id)
 {
-    struct held *x = find(h, id);
-    if (x != NULL && (x->state == HELD_WAITING || x->state == HELD_KEPT))
-        holding_forget(h, x);
+    struct unacked *x = find(h, id);
+    if (x != NULL && (x->state == UNACKED_WAITING || x->state == UNACKED_KEPT))
+        unacked_set_forget(h, x);
 }
 
 /* The message was given back, that has counted, and here it is again. */
 static bool
-is_next_attempt(const struct held *known, const struct held *x)
+is_next_attempt(const struct unacked *known, const struct unacked *x)
 {
     return known->verdict == HOLDFAST_RETRY && x->deliveries > known->deliveries;
 }
 
 void
-holding_add(struct holding *h, const struct fields *frame)
+unacked_set_add(struct unacked_set *h, const struct fields *frame)
 {
-    struct held *x = held_new(frame);
-    struct held *known = find(h, x->id);
+    struct unacked *x = unacked_new(frame);
+    struct unacked *known = find(h, x->id);
     if (known == NULL) {
         insert(h, x);
-    } else if (known->state == HELD_JUDGED && is_next_attempt(known, x)) {
-        holding_forget(h, known); /* repeating the verdict would use this attempt up */
+    } else if (known->state == UNACKED_SETTLED && is_next_attempt(known, x)) {
+        unacked_set_forget(h,
+                           known); /* repeating the verdict would use this attempt up */
         insert(h, x);
-    } else if (known->state == HELD_SENT) {
+    } else if (known->state == UNACKED_SENT) {
         mem_free(known->again); /* the answer will show what it is */
         known->again = x;
     } else {
@@ -142,33 +143,33 @@ holding_add(struct holding *h, const struct fields *frame)
 }
 
 void
-holding_take_answer(struct holding *h, int code)
+unacked_set_take_reply(struct unacked_set *h, int code)
 {
-    struct held *x = holding_first(h, HELD_SENT);
+    struct unacked *x = unacked_set_first(h, UNACKED_SENT);
     assert(x != NULL);
     if (code == FAILURE_NACK && x->verdict == HOLDFAST_REJECT) {
         x->verdict = HOLDFAST_ACK; /* of durability 0, which cannot be a dead letter */
-        holding_move(h, x, HELD_JUDGED);
+        unacked_set_move(h, x, UNACKED_SETTLED);
         return;
     }
     /* A delivery can overtake an answer. If the verdict was not about that delivery,
      * the session still holds it. */
-    struct held *again = x->again;
+    struct unacked *again = x->again;
     bool is_new =
         again != NULL && (code == FAILURE_NO_MESSAGE || is_next_attempt(x, again));
     if (is_new)
         x->again = NULL;
-    holding_forget(h, x);
+    unacked_set_forget(h, x);
     if (is_new)
         insert(h, again);
 }
 
 void
-holding_take_back(struct holding *h)
+unacked_set_requeue_sent(struct unacked_set *h)
 {
-    size_t later = h->count[HELD_JUDGED];
-    while (h->count[HELD_SENT] > 0)
-        holding_move(h, holding_first(h, HELD_SENT), HELD_JUDGED);
+    size_t later = h->count[UNACKED_SETTLED];
+    while (h->count[UNACKED_SENT] > 0)
+        unacked_set_move(h, unacked_set_first(h, UNACKED_SENT), UNACKED_SETTLED);
     for (; later > 0; later--) /* from the front to the end */
-        holding_move(h, holding_first(h, HELD_JUDGED), HELD_JUDGED);
+        unacked_set_move(h, unacked_set_first(h, UNACKED_SETTLED), UNACKED_SETTLED);
 }

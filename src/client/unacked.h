@@ -14,47 +14,49 @@
 #include "client/fields.h"
 #include "client/holdfast.h"
 
-enum held_state {
-    HELD_WAITING,
-    HELD_HANDLING,
-    HELD_KEPT,
-    HELD_JUDGED,
-    HELD_SENT,
-    HELD_STATES
+enum unacked_state {
+    UNACKED_WAITING,
+    UNACKED_HANDLING,
+    UNACKED_KEPT,
+    UNACKED_SETTLED,
+    UNACKED_SENT,
+    UNACKED_STATES
 };
 
-struct held {
+struct unacked {
     struct list_node in_state;
     struct tree_node by_id; /* not linked if there is no id, as in a copy queue */
-    enum held_state state;
+    enum unacked_state state;
     char id[HOLDFAST_ID_SIZE];
     char *json; /* the frame */
     uint64_t deliveries;
     enum holdfast_verdict verdict;
     char reason[LIMIT_REASON_BYTES + 1];
-    struct held *again; /* it came once more while SENT; or NULL */
+    struct unacked *again; /* it came once more while SENT; or NULL */
 };
 
-struct holding {
-    struct list in[HELD_STATES]; /* each in the order of getting there */
-    size_t count[HELD_STATES];
+struct unacked_set {
+    struct list in[UNACKED_STATES]; /* each in the order of getting there */
+    size_t count[UNACKED_STATES];
     struct tree by_id;
 };
 
-void holding_init(struct holding *h);
-void holding_fini(struct holding *h);
+void unacked_set_init(struct unacked_set *h);
+void unacked_set_fini(struct unacked_set *h);
 /* A message has come. It is WAITING afterwards, unless it is known already. */
-void holding_add(struct holding *h, const struct fields *frame);
+void unacked_set_add(struct unacked_set *h, const struct fields *frame);
 /* The oldest in that state, or NULL. */
-struct held *holding_first(const struct holding *h, enum held_state state);
-void holding_move(struct holding *h, struct held *x, enum held_state state);
-void holding_forget(struct holding *h, struct held *x);
-void holding_forget_all(struct holding *h, enum held_state state);
+struct unacked *unacked_set_first(const struct unacked_set *h,
+                                  enum unacked_state state);
+void
+unacked_set_move(struct unacked_set *h, struct unacked *x, enum unacked_state state);
+void unacked_set_forget(struct unacked_set *h, struct unacked *x);
+void unacked_set_forget_all(struct unacked_set *h, enum unacked_state state);
 /* An administrator has taken it away: no handler is to begin with it. */
-void holding_withdraw(struct holding *h, const char *id);
+void unacked_set_withdraw(struct unacked_set *h, const char *id);
 /* The answer about the oldest that is SENT has come. */
-void holding_take_answer(struct holding *h, int code);
+void unacked_set_take_reply(struct unacked_set *h, int code);
 /* The connection is lost: all that is SENT is JUDGED again, ahead of the others. */
-void holding_take_back(struct holding *h);
+void unacked_set_requeue_sent(struct unacked_set *h);
 
 #endif

@@ -84,8 +84,8 @@ read_more(struct wsclient *c)
         c->has_heard = true;
         return ST_OK;
     }
-    int why = SSL_get_error(c->ssl, n);
-    if (why == SSL_ERROR_WANT_READ || why == SSL_ERROR_WANT_WRITE)
+    int reason = SSL_get_error(c->ssl, n);
+    if (reason == SSL_ERROR_WANT_READ || reason == SSL_ERROR_WANT_WRITE)
         return ST_AGAIN;
     c->is_closed = true;
     return ST_CLOSED;
@@ -194,8 +194,8 @@ wsclient_flush(struct wsclient *c)
         ERR_clear_error();
         int n = SSL_write(c->ssl, c->out.data + c->out_used, (int)size);
         if (n <= 0) {
-            int why = SSL_get_error(c->ssl, n);
-            if (why == SSL_ERROR_WANT_WRITE || why == SSL_ERROR_WANT_READ)
+            int reason = SSL_get_error(c->ssl, n);
+            if (reason == SSL_ERROR_WANT_WRITE || reason == SSL_ERROR_WANT_READ)
                 return ST_AGAIN;
             while (read_more(c) == ST_OK)
                 ; /* bound: what came before it broke, maybe with a close frame */
@@ -215,14 +215,14 @@ next_frame(struct wsclient *c, uint8_t *ret_opcode, struct slice *ret_payload)
 {
     const uint8_t *p = c->in.data + c->in_used;
     size_t left = c->in.size - c->in_used;
-    size_t head = 2;
+    size_t header = 2;
     if (left < 2)
         return false;
     uint64_t size = p[1] & 0x7f;
     if (size >= 126) {
         size_t width = size == 126 ? 2 : 8;
-        head += width;
-        if (left < head)
+        header += width;
+        if (left < header)
             return false;
         size = 0;
         for (size_t i = 0; i < width; i++)
@@ -232,11 +232,11 @@ next_frame(struct wsclient *c, uint8_t *ret_opcode, struct slice *ret_payload)
         c->is_closed = true; /* masked, in fragments, compressed or huge: not ours */
         return false;
     }
-    if (left - head < size)
+    if (left - header < size)
         return false;
     *ret_opcode = p[0] & 0x0f;
-    *ret_payload = slice_of(p + head, size);
-    c->in_used += head + size;
+    *ret_payload = slice_of(p + header, size);
+    c->in_used += header + size;
     return true;
 }
 
@@ -280,7 +280,7 @@ wsclient_ping(struct wsclient *c)
 }
 
 bool
-wsclient_take_heard(struct wsclient *c)
+wsclient_take_activity(struct wsclient *c)
 {
     bool has_heard = c->has_heard;
     c->has_heard = false;

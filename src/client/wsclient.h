@@ -25,7 +25,7 @@ enum status wsclient_flush(struct wsclient *c) MUST_USE;
 enum status wsclient_receive(struct wsclient *c, struct slice *ret_payload) MUST_USE;
 void wsclient_ping(struct wsclient *c); /* queues one */
 /* Whether any byte has come since this was asked last. */
-bool wsclient_take_heard(struct wsclient *c);
+bool wsclient_take_activity(struct wsclient *c);
 uint16_t wsclient_close_code(const struct wsclient *c);
 /* What a close code means, for people; and whether it blames what the client sent. */
 const char *wsclient_close_text(uint16_t code);

@@ -34,8 +34,8 @@ struct key {
     const char *name;
     enum key_type type;
     size_t offset;
-    uint64_t least;
-    uint64_t most;
+    uint64_t min;
+    uint64_t max;
     bool is_required;
 };
 
@@ -43,9 +43,9 @@ struct key {
     {                                                                                  \
         name, KEY_TEXT, offsetof(struct config, field), 0, 0, required                 \
     }
-#define NUMBER_KEY(name, field, least, most, required)                                 \
+#define NUMBER_KEY(name, field, min, max, required)                                    \
     {                                                                                  \
-        name, KEY_NUMBER, offsetof(struct config, field), least, most, required        \
+        name, KEY_NUMBER, offsetof(struct config, field), min, max, required           \
     }
 
 #define LISTEN_KEY(name, field, required)                                              \
@@ -71,12 +71,13 @@ static const struct key KEYS[] = {
     TEXT_KEY("amqp-client-ca", amqp_client_ca, false),
     NUMBER_KEY("amqp-idle-secs", amqp_idle_secs, 1, 86400, false),
     {"auto-create", KEY_SWITCH, offsetof(struct config, auto_create), 0, 0, false},
-    {"allow-plaintext", KEY_SWITCH, offsetof(struct config, allow_plain), 0, 0, false},
+    {"allow-plaintext", KEY_SWITCH, offsetof(struct config, allow_plaintext), 0, 0,
+     false},
     TEXT_KEY("sqs-cors-origin", sqs_cors_origin, false),
     TEXT_KEY("metrics-listen", metrics_listen, false),
     TEXT_KEY("control-socket", control_socket, false),
-    TEXT_KEY("tls-cert", client_cert, true),
-    TEXT_KEY("tls-key", client_key, true),
+    TEXT_KEY("tls-cert", tls_cert, true),
+    TEXT_KEY("tls-key", tls_key, true),
     TEXT_KEY("cluster-ca", cluster_ca, true),
     TEXT_KEY("cluster-cert", cluster_cert, true),
     TEXT_KEY("cluster-key", cluster_key, true),
@@ -239,7 +240,7 @@ refuse_value(struct reading *r, const struct key *key, const char *value)
     if (is_first && key->type == KEY_NUMBER)
         (void)snprintf(r->what + used, sizeof r->what - used,
                        ": a whole number from %llu to %llu is wanted",
-                       (unsigned long long)key->least, (unsigned long long)key->most);
+                       (unsigned long long)key->min, (unsigned long long)key->max);
     else if (is_first)
         (void)snprintf(r->what + used, sizeof r->what - used, ": %s is wanted",
                        wanted[key->type]);
@@ -251,40 +252,40 @@ set_key(struct reading *r, const struct key *key, const char *value)
 {
     void *field = (char *)r->config + key->offset;
     char *scratch = config_copy_text(value);
-    bool is_good = true;
+    bool is_valid = true;
     switch (key->type) {
     case KEY_ADDRESS:
     case KEY_QUEUE:
     case KEY_TEXT:
         mem_free(*(char **)field);
         *(char **)field = config_copy_text(value);
-        is_good = value[0] == '\0'           ? !key->is_required
-                  : key->type == KEY_ADDRESS ? config_is_address(value)
-                  : key->type == KEY_QUEUE   ? is_queue(value)
-                                             : true;
+        is_valid = value[0] == '\0'           ? !key->is_required
+                   : key->type == KEY_ADDRESS ? config_is_address(value)
+                   : key->type == KEY_QUEUE   ? is_queue(value)
+                                              : true;
         break;
     case KEY_NUMBER:
-        is_good = config_parse_number(value, field) &&
-                  *(uint64_t *)field >= key->least && *(uint64_t *)field <= key->most;
+        is_valid = config_parse_number(value, field) &&
+                   *(uint64_t *)field >= key->min && *(uint64_t *)field <= key->max;
         break;
     case KEY_SWITCH:
-        is_good = parse_switch(value, field);
+        is_valid = parse_switch(value, field);
         break;
     case KEY_LISTEN:
-        is_good = parse_listen(field, scratch);
+        is_valid = parse_listen(field, scratch);
         break;
     case KEY_MEMBERS:
-        is_good = parse_members(field, scratch);
+        is_valid = parse_members(field, scratch);
         break;
     case KEY_LEVEL:
-        is_good = log_level_parse(value, field) == ST_OK;
+        is_valid = log_level_parse(value, field) == ST_OK;
         break;
     case KEY_FORMAT:
-        is_good = log_format_parse(value, field) == ST_OK;
+        is_valid = log_format_parse(value, field) == ST_OK;
         break;
     }
     mem_free(scratch);
-    return is_good || refuse_value(r, key, value);
+    return is_valid || refuse_value(r, key, value);
 }
 
 static bool
@@ -292,18 +293,19 @@ set_setting(struct reading *r, const char *name, const char *value)
 {
     enum setting_id id = setting_find(slice_from_text(name));
     uint64_t number = 0;
-    if (id == SETTING_COUNT || id == SETTING_LOG_LEVEL || id == SETTING_DEAD_LETTERS_TO)
+    if (id == SETTING_COUNT || id == SETTING_LOG_LEVEL ||
+        id == SETTING_DEAD_LETTER_QUEUE)
         return fail(r, "unknown key '%s'%.0s", name, value);
-    if (id >= SETTING_MANUAL_COUNT) {
+    if (id >= SETTING_BASE_COUNT) {
         char range[SETTING_RANGE_BYTES];
         setting_describe(id, range);
         if (setting_parse(id, slice_from_text(value), &number) != ST_OK)
             return fail(r, "%s: the value is %s", name, range);
     } else {
         const struct key key = {
-            .name = name, .type = KEY_NUMBER, .least = 1, .most = setting_hard_max(id)};
-        if (!config_parse_number(value, &number) || number < key.least ||
-            number > key.most)
+            .name = name, .type = KEY_NUMBER, .min = 1, .max = setting_hard_max(id)};
+        if (!config_parse_number(value, &number) || number < key.min ||
+            number > key.max)
             return refuse_value(r, &key, value);
     }
     r->config->settings[id] = number;
@@ -543,7 +545,7 @@ check_plain(const struct config *c, char *error, size_t error_size)
         {&c->amqp_anonymous_listen, "amqp-anonymous-listen", "amqp-tls-listen", 5672},
         {&c->amqp_listen, "amqp-listen", "amqp-tls-listen", 5672},
     };
-    for (size_t k = 0; k < sizeof plain / sizeof plain[0] && !c->allow_plain; k++) {
+    for (size_t k = 0; k < sizeof plain / sizeof plain[0] && !c->allow_plaintext; k++) {
         for (size_t i = 0; i < plain[k].listen->count; i++) {
             const char *address = plain[k].listen->addresses[i];
             if (is_loopback(address))

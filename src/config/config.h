@@ -26,7 +26,7 @@ struct config {
     struct rlog_members initial_cluster;
     char *data_dir;
     struct config_listen websocket_listen;
-    struct config_listen sqs_listen; /* without TLS: of loopback, or allow_plain */
+    struct config_listen sqs_listen; /* without TLS: of loopback, or allow_plaintext */
     struct config_listen sqs_tls_listen;
     struct config_listen admin_listen;
     struct config_listen amqp_anonymous_listen; /* without TLS, and without a login */
@@ -35,13 +35,13 @@ struct config {
     char *amqp_client_ca; /* NULL: clients are asked for no certificate */
     uint64_t amqp_idle_secs;
     bool auto_create;
-    bool allow_plain;
+    bool allow_plaintext;
     char *sqs_cors_origin; /* empty: off */
     char *cluster_listen;
     char *metrics_listen; /* NULL: none; a port alone has become one of loopback */
     char *control_socket; /* default: DATA-DIR/control.sock */
-    char *client_cert;
-    char *client_key;
+    char *tls_cert;
+    char *tls_key;
     char *cluster_ca; /* may be NULL with one node */
     char *cluster_cert;
     char *cluster_key;

@@ -23,14 +23,14 @@
 #define LINE_BYTES       8192
 #define NONE             UINT64_MAX
 /* Larger ones are how a cgroup of version 1 says that there is no limit. */
-#define LIMIT_MOST       ((uint64_t)1 << 60)
+#define LIMIT_MAX        ((uint64_t)1 << 60)
 /* Addresses that never become memory: programs, stacks, what arenas keep free. */
 #define ADDRESSES_IDLE   (384 * MIB)
-#define UNREAD_MOST      (32 * MIB) /* for each thread, or for PARTS_LEAST */
-#define UNANSWERED_MOST  (8 * MIB)
-#define PARTS_LEAST      4
+#define UNREAD_MAX       (32 * MIB) /* for each thread, or for PARTS_MIN */
+#define PENDING_MAX      (8 * MIB)
+#define PARTS_MIN        4
 #define CONNECTION_BYTES (20 << 10) /* one with TLS that is idle */
-#define STRANGERS_MOST   (32 * MIB)
+#define PREAUTH_MAX      (32 * MIB)
 
 /* --- cgroups --- */
 
@@ -49,11 +49,11 @@ read_limit(const char *dir, const char *name)
     if (!is_read || text[0] < '0' || text[0] > '9')
         return NONE;
     uint64_t limit = strtoull(text, NULL, 10);
-    return limit < LIMIT_MOST ? limit : NONE;
+    return limit < LIMIT_MAX ? limit : NONE;
 }
 
 static uint64_t
-least(uint64_t a, uint64_t b)
+min(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
@@ -69,9 +69,9 @@ walk_up(const char *mount, const char *group)
     if (size < 0 || (size_t)size >= sizeof dir)
         return NONE;
     for (;;) { /* bound: the path's parts */
-        limit = least(limit, read_limit(dir, "max"));
-        limit = least(limit, read_limit(dir, "high"));
-        limit = least(limit, read_limit(dir, "limit_in_bytes"));
+        limit = min(limit, read_limit(dir, "max"));
+        limit = min(limit, read_limit(dir, "high"));
+        limit = min(limit, read_limit(dir, "limit_in_bytes"));
         char *slash = strrchr(dir, '/');
         if (slash == NULL || slash < dir + top)
             return limit;
@@ -153,7 +153,7 @@ memory_cgroup_limit(const char *proc)
     (void)snprintf(path, sizeof path, "%s/mountinfo", proc);
     FILE *f = fopen(path, "re");
     while (f != NULL && fgets(line, sizeof line, f) != NULL)
-        limit = least(limit, limit_of_mount(proc, line));
+        limit = min(limit, limit_of_mount(proc, line));
     if (f != NULL)
         (void)fclose(f);
     return limit;
@@ -200,7 +200,7 @@ machine_bytes(void)
 void
 memory_find(const char *proc, uint32_t threads, struct memory *ret_memory)
 {
-    uint64_t parts = threads < PARTS_LEAST ? PARTS_LEAST : threads;
+    uint64_t parts = threads < PARTS_MIN ? PARTS_MIN : threads;
     struct memory m = {.limit_bytes = machine_bytes(), .limited_by = "machine"};
     consider(&m, memory_cgroup_limit(proc), "cgroup");
     m.address_bytes = resource_limit(RLIMIT_AS);
@@ -209,9 +209,9 @@ memory_find(const char *proc, uint32_t threads, struct memory *ret_memory)
     m.messages_bytes = m.limit_bytes / 5 * 2;
     m.connections = m.limit_bytes / 4 / CONNECTION_BYTES;
     m.net = (struct net_memory){
-        .unread_bytes = least(m.limit_bytes / 8, parts * UNREAD_MOST),
-        .unanswered_bytes = least(m.limit_bytes / 32, parts * UNANSWERED_MOST),
-        .strangers_bytes = least(m.limit_bytes / 32, STRANGERS_MOST),
+        .pending_output_bytes = min(m.limit_bytes / 8, parts * UNREAD_MAX),
+        .pending_request_bytes = min(m.limit_bytes / 32, parts * PENDING_MAX),
+        .preauth_bytes = min(m.limit_bytes / 32, PREAUTH_MAX),
     };
     *ret_memory = m;
 }
@@ -231,9 +231,11 @@ memory_use_now(void)
 }
 
 bool
-memory_is_short(const struct memory *m, const struct memory_use *use, bool was_short)
+memory_has_pressure(const struct memory *m,
+                    const struct memory_use *use,
+                    bool had_pressure)
 {
-    uint64_t eighths = was_short ? 6 : 7;
+    uint64_t eighths = had_pressure ? 6 : 7;
     return use->resident_bytes > m->limit_bytes / 8 * eighths ||
            use->address_bytes > m->address_bytes / 16 * (eighths + 8);
 }

@@ -30,9 +30,10 @@ struct memory_use {
     uint64_t address_bytes;
 };
 struct memory_use memory_use_now(void);
-/* Nearly all of it is in use. was_short: it was when looked at before, and must have
+/* Nearly all of it is in use. had_pressure: it was when looked at before, and must have
  * fallen some way. */
-bool
-memory_is_short(const struct memory *m, const struct memory_use *use, bool was_short);
+bool memory_has_pressure(const struct memory *m,
+                         const struct memory_use *use,
+                         bool had_pressure);
 
 #endif

@@ -455,7 +455,7 @@ ctl_completion(const struct options *o, int argc, char **argv)
         put_fish(&text);
     else
         return ctl_fail(o, CTL_USAGE, "usage: holdfastctl completion bash|zsh|fish");
-    ctl_answer(o, slice_of(NULL, 0), slice_of(text.data, text.size - 1));
+    ctl_reply(o, slice_of(NULL, 0), slice_of(text.data, text.size - 1));
     bytes_fini(&text);
     return CTL_DONE;
 }

@@ -71,7 +71,7 @@ put_options(struct bytes *out, const struct ctl_command *c)
 static const char *
 where(const struct ctl_command *c)
 {
-    static const char *const ways[8] = {
+    static const char *const transports[8] = {
         [ON_MACHINE] = "On this machine.",
         [ON_SOCKET] =
             "Over the control socket of a node (--socket), or its admin port\n"
@@ -84,24 +84,24 @@ where(const struct ctl_command *c)
             "(--url https://...),\nor as a client of a queue (--url wss://...); "
             "--context names either.",
     };
-    return ways[c->ways & 7] != NULL ? ways[c->ways & 7] : "";
+    return transports[c->transports & 7] != NULL ? transports[c->transports & 7] : "";
 }
 
 static const char *
 right(const struct ctl_command *c)
 {
-    switch (c->right) {
-    case RIGHT_ANY:
+    switch (c->permission) {
+    case PERMISSION_ANY:
         return "For whoever may read the files.";
-    case RIGHT_NODE:
+    case PERMISSION_NODE:
         return "For root and the group of the socket, or with an access key.";
-    case RIGHT_BY_NAME:
+    case PERMISSION_BY_NAME:
         return "For root and the group of the socket, or by the rights in "
                "holdfast-topics(7).";
-    case RIGHT_LOGIN:
+    case PERMISSION_LOGIN:
         return "With a login of the queue.";
-    case RIGHT_ADMIN:
-        return (c->ways & ON_SOCKET) != 0
+    case PERMISSION_ADMIN:
+        return (c->transports & ON_SOCKET) != 0
                    ? "For root and the group of the socket, with an access key, or "
                      "with the\n"
                      "administrator's login."
@@ -155,9 +155,9 @@ put_row_json(struct json_writer *w, const struct ctl_command *c)
         json_put_string(w, "verb", c->verb);
     json_put_string(w, "arguments", c->arguments);
     json_put_string(w, "help", c->help);
-    json_put_bool(w, "machine", (c->ways & ON_MACHINE) != 0);
-    json_put_bool(w, "socket", (c->ways & ON_SOCKET) != 0);
-    json_put_bool(w, "wss", (c->ways & ON_WSS) != 0);
+    json_put_bool(w, "machine", (c->transports & ON_MACHINE) != 0);
+    json_put_bool(w, "socket", (c->transports & ON_SOCKET) != 0);
+    json_put_bool(w, "wss", (c->transports & ON_WSS) != 0);
     json_put_bool(w, "stream", c->is_stream);
     json_array_begin(w, "options");
     for (int i = 0; i < OPTION_IDS; i++)
@@ -220,7 +220,7 @@ ctl_help(const struct options *o, int argc, char **argv)
         put_noun(&text, n);
     }
     put_json(&json, slice_of(text.data, text.size), c, n);
-    ctl_answer(o, slice_of(json.data, json.size), slice_of(text.data, text.size - 1));
+    ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size - 1));
     bytes_fini(&text);
     bytes_fini(&json);
     return CTL_DONE;

@@ -24,7 +24,7 @@ static enum ctl_exit
 check_options(const struct options *o, const struct ctl_command *c)
 {
     uint64_t known = table_options(c);
-    if (c->ways == ON_WSS) /* choose_way() has better words for it */
+    if (c->transports == ON_WSS) /* choose_transport() has better words for it */
         known |= OPT(KEY_FILE);
     for (int i = 0; i < OPTION_IDS; i++)
         if ((o->given & ~known & UINT64_C(1) << i) != 0)
@@ -60,24 +60,25 @@ check_filter(const struct options *o, const struct ctl_command *c)
 static bool
 is_client(const struct options *o, const struct ctl_command *c, bool has_place)
 {
-    if ((c->ways & ON_WSS) == 0 || (c->ways & ON_SOCKET) == 0)
-        return (c->ways & ON_WSS) != 0;
+    if ((c->transports & ON_WSS) == 0 || (c->transports & ON_SOCKET) == 0)
+        return (c->transports & ON_WSS) != 0;
     if ((o->given & CLIENT_OPTIONS) != 0)
         return true;
     if ((o->given & OPT(QUEUE)) != 0) /* a login has one queue */
         return false;
-    if (c->right == RIGHT_BY_NAME) /* it is not about the queue of that place */
-        return has_place && !control_is_there(o);
-    return has_place || !control_is_there(o);
+    if (c->permission ==
+        PERMISSION_BY_NAME) /* it is not about the queue of that place */
+        return has_place && !control_socket_exists(o);
+    return has_place || !control_socket_exists(o);
 }
 
 /* The control socket, an admin port (state->https) or a queue (state->is_client). An
  * https URL takes every command of the socket, wherever it was named. */
 static enum ctl_exit
-choose_way(const struct options *o,
-           const struct ctl_command *c,
-           struct place *place,
-           struct https_target *https)
+choose_transport(const struct options *o,
+                 const struct ctl_command *c,
+                 struct target *target,
+                 struct https_target *https)
 {
     bool is_named = (o->given & CLIENT_OPTIONS) != 0;
     if (o->socket != NULL && is_named)
@@ -85,28 +86,28 @@ choose_way(const struct options *o,
             o, CTL_USAGE,
             "--socket asks a node here, --url and what goes with it a queue "
             "or an admin port: one of them is wanted");
-    if (o->socket != NULL || c->ways == ON_MACHINE)
+    if (o->socket != NULL || c->transports == ON_MACHINE)
         return CTL_DONE;
-    enum ctl_exit code = place_find(o, place);
+    enum ctl_exit code = target_find(o, target);
     if (code != CTL_DONE)
         return code;
-    bool is_https = place->url != NULL && dial_is_https(place->url);
-    if (is_https && (c->ways & ON_SOCKET) == 0)
+    bool is_https = target->url != NULL && dial_is_https(target->url);
+    if (is_https && (c->transports & ON_SOCKET) == 0)
         return ctl_fail(
             o, CTL_USAGE,
             "%s is a client of a queue, and an https URL is an admin port: "
             "give --url wss://HOST:PORT/QUEUE (websocket-listen) and --login-file",
             c->noun);
-    if (!is_https && is_named && (c->ways & ON_WSS) == 0)
+    if (!is_https && is_named && (c->transports & ON_WSS) == 0)
         return ctl_fail(o, CTL_USAGE,
                         "this command asks a node, not a queue: give --url "
                         "https://HOST:PORT (admin-listen) and --key-file, or --socket");
-    code = context_check_secret(o, place->url);
+    code = context_check_secret(o, target->url);
     if (code == CTL_DONE && is_https) {
         o->state->https = https;
-        return place_get_https(o, place, https);
+        return target_get_https(o, target, https);
     }
-    o->state->is_client = is_client(o, c, place->url != NULL);
+    o->state->is_client = is_client(o, c, target->url != NULL);
     return code;
 }
 
@@ -142,11 +143,12 @@ call(const struct options *o,
      char **argv,
      int used)
 {
-    bool needs_run =
-        (o->given & (OPT(RATE) | OPT(NO_WAIT))) != 0 && (c->ways & ON_SOCKET) != 0;
+    bool needs_run = (o->given & (OPT(RATE) | OPT(NO_WAIT))) != 0 &&
+                     (c->transports & ON_SOCKET) != 0;
     if (o->state->is_client && c->wss_cb != NULL && !needs_run) {
         enum ctl_exit code = c->wss_cb(o, argc - used, argv + used);
-        if (o->state->ask_cb == NULL) /* else it was a subscription: admin_ask() */
+        if (o->state->ask_cb ==
+            NULL) /* else it was a subscription: admin_send_request() */
             return code;
     }
     if (o->state->is_client)
@@ -163,7 +165,7 @@ run_command(const struct options *o,
             char **argv,
             int used)
 {
-    struct place place = {.url = NULL};
+    struct target target = {.url = NULL};
     struct https_target https = {.urls = NULL};
     enum ctl_exit code = check_options(o, c);
     if (code == CTL_DONE)
@@ -171,14 +173,14 @@ run_command(const struct options *o,
     if (code == CTL_DONE)
         code = check_filter(o, c);
     if (code == CTL_DONE)
-        code = choose_way(o, c, &place, &https);
+        code = choose_transport(o, c, &target, &https);
     if (code == CTL_DONE)
         code = agree(o, c, argc > used ? argv[used] : NULL);
     if (code == CTL_DONE)
         code = call(o, c, argc, argv, used);
     o->state->https = NULL;
     explicit_bzero(&https, sizeof https);
-    place_fini(&place);
+    target_fini(&target);
     return code;
 }
 
@@ -190,11 +192,11 @@ put_meant(const char *noun, const char *typed, char *out, size_t size)
     struct nearest n;
     nearest_begin(&n, slice_from_text(typed));
     for (const struct ctl_noun *i = table_nouns(); noun == NULL && i->noun != NULL; i++)
-        nearest_look(&n, slice_from_text(i->noun));
+        nearest_consider(&n, slice_from_text(i->noun));
     for (const struct ctl_command *c = table_commands();
          noun != NULL && c->noun != NULL; c++)
         if (c->verb != NULL && strcmp(c->noun, noun) == 0)
-            nearest_look(&n, slice_from_text(c->verb));
+            nearest_consider(&n, slice_from_text(c->verb));
     if (n.best[0] != '\0')
         (void)snprintf(out, size, " ('%s%s%s'?)", noun != NULL ? noun : "",
                        noun != NULL ? " " : "", n.best);
@@ -229,7 +231,7 @@ run_version(const struct options *o)
     char text[VERSION_BYTES];
     (void)snprintf(json, sizeof json, "{\"version\":\"%s\"}", version_text());
     (void)snprintf(text, sizeof text, "holdfastctl %s", version_text());
-    ctl_answer(o, slice_from_text(json), slice_from_text(text));
+    ctl_reply(o, slice_from_text(json), slice_from_text(text));
     return CTL_DONE;
 }
 

@@ -11,12 +11,12 @@
 #define ON_SOCKET  (1u << 1) /* control socket of a node, or its admin port */
 #define ON_WSS     (1u << 2) /* as a client of a queue */
 
-enum ctl_right {
-    RIGHT_ANY,     /* of the files it reads */
-    RIGHT_NODE,    /* root, or the group of the control socket */
-    RIGHT_LOGIN,   /* a login of the queue, of the command's role */
-    RIGHT_ADMIN,   /* the administrator's login of the queue */
-    RIGHT_BY_NAME, /* that of the node, or rights on what the command names */
+enum ctl_permission {
+    PERMISSION_ANY,     /* of the files it reads */
+    PERMISSION_NODE,    /* root, or the group of the control socket */
+    PERMISSION_LOGIN,   /* a login of the queue, of the command's role */
+    PERMISSION_ADMIN,   /* the administrator's login of the queue */
+    PERMISSION_BY_NAME, /* that of the node, or rights on what the command names */
 };
 
 struct ctl_command {
@@ -24,10 +24,10 @@ struct ctl_command {
     const char *verb;      /* NULL: the noun stands alone */
     const char *arguments; /* for the usage line: "NAME", "[BODY | -]", "" */
     int min_args;
-    int max_args;     /* -1: any number */
-    uint64_t options; /* beside those of its ways and of every command */
-    unsigned ways;    /* ON_..., at least one */
-    enum ctl_right right;
+    int max_args;        /* -1: any number */
+    uint64_t options;    /* beside those of its ways and of every command */
+    unsigned transports; /* ON_..., at least one */
+    enum ctl_permission permission;
     const char *help;     /* one line, begins small, no full stop */
     const char *question; /* asked first unless --yes or --dry-run; a %s in it is the
                            * first argument; NULL: does it at once */

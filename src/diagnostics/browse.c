@@ -15,8 +15,8 @@
 #define BODY_BYTES       (64u << 10)
 #define ATTRIBUTES_BYTES (32u << 10)
 
-static const char *const STATE_NAMES[MESSAGE_STATES] = {"waiting", "delayed", "held",
-                                                        "dead"};
+static const char *const STATE_NAMES[BROWSE_STATES] = {"waiting", "delayed", "held",
+                                                       "dead"};
 
 struct opened {
     const struct message *m;
@@ -47,23 +47,23 @@ opened_fini(struct opened *o)
     bytes_fini(&o->body);
 }
 
-enum message_state
-messages_find_state(const char *name)
+enum browse_state
+browse_find_state(const char *name)
 {
-    enum message_state state = 0;
-    while (state < MESSAGE_STATES && strcmp(name, STATE_NAMES[state]) != 0)
+    enum browse_state state = 0;
+    while (state < BROWSE_STATES && strcmp(name, STATE_NAMES[state]) != 0)
         state++;
     return state;
 }
 
-static enum message_state
+static enum browse_state
 state_of(const struct queue *q, const struct message *m, uint64_t now_ms)
 {
-    if (m->queue != q || m->place == PLACE_DEAD)
-        return MESSAGE_DEAD;
-    if (m->place != PLACE_WAITING)
-        return MESSAGE_HELD;
-    return m->ready_ms > now_ms ? MESSAGE_DELAYED : MESSAGE_WAITING;
+    if (m->queue != q || m->state == MESSAGE_DEAD)
+        return BROWSE_DEAD;
+    if (m->state != MESSAGE_WAITING)
+        return BROWSE_IN_FLIGHT;
+    return m->ready_ms > now_ms ? BROWSE_DELAYED : BROWSE_WAITING;
 }
 
 static void
@@ -77,14 +77,14 @@ put_base64(struct json_writer *w, const char *key, struct slice data)
 }
 
 static void
-put_body(struct json_writer *w, const struct opened *o, size_t most_bytes)
+put_body(struct json_writer *w, const struct opened *o, size_t max_bytes)
 {
-    bool is_cut = o->body.size > most_bytes;
-    struct slice head = slice_of(o->body.data, is_cut ? most_bytes : o->body.size);
+    bool is_cut = o->body.size > max_bytes;
+    struct slice header = slice_of(o->body.data, is_cut ? max_bytes : o->body.size);
     if (o->content.type == BODY_TEXT)
-        json_put_text(w, "body", utf8_head(head, most_bytes));
+        json_put_text(w, "body", utf8_prefix(header, max_bytes));
     else
-        put_base64(w, "body", head);
+        put_base64(w, "body", header);
     json_put_string(w, "encoding", o->content.type == BODY_TEXT ? "text" : "base64");
     json_put_u64(w, "body_bytes", o->body.size);
     json_put_bool(w, "body_truncated", is_cut);
@@ -94,7 +94,7 @@ static void
 put_fields(struct json_writer *w,
            const struct queue *q,
            const struct opened *o,
-           enum message_state state)
+           enum browse_state state)
 {
     const struct message *m = o->m;
     json_put_string(w, "id", o->id);
@@ -102,22 +102,24 @@ put_fields(struct json_writer *w,
     json_put_string(w, "state", STATE_NAMES[state]);
     json_put_u64(w, "received_ms", m->fields.received_ms);
     json_put_u64(w, "deliveries",
-                 m->queue == q ? m->deliveries : m->given.deliveries_before);
+                 m->queue == q ? m->deliveries : m->delivery.deliveries_before);
     json_put_u64(w, "durability", m->fields.durability);
     json_put_u64(w, "priority", m->fields.priority);
     if (m->fields.key_size > 0)
-        json_put_text(w, "key", utf8_head(message_key(m), LIMIT_KEY_BYTES));
-    if (state == MESSAGE_DELAYED)
+        json_put_text(w, "key", utf8_prefix(message_key(m), LIMIT_KEY_BYTES));
+    if (state == BROWSE_DELAYED)
         json_put_u64(w, "ready_ms", m->ready_ms);
-    if (state == MESSAGE_HELD && m->place == PLACE_HELD)
-        json_put_u64(w, "session", m->holder->number);
-    if (state == MESSAGE_DEAD || m->given.origin != 0) {
+    if (state == BROWSE_IN_FLIGHT && m->state == MESSAGE_UNACKED)
+        json_put_u64(w, "session", m->consumer->number);
+    if (state == BROWSE_DEAD || m->delivery.source_queue != 0) {
         uint64_t dead_ms = 0;
-        json_put_string(w, "reason", trail_death_name(trail_death(m, &dead_ms)));
+        json_put_string(
+            w, "reason",
+            msg_history_dead_reason_name(msg_history_dead_reason(m, &dead_ms)));
         json_put_u64(w, "dead_ms", dead_ms);
     }
-    if (trail_text(m).size > 0)
-        json_put_text(w, "text", trail_text(m));
+    if (msg_history_text(m).size > 0)
+        json_put_text(w, "text", msg_history_text(m));
 }
 
 /* --- A page --- */
@@ -139,7 +141,8 @@ put_if_matching(struct json_writer *w,
     struct opened o;
     opened_init(&o, m);
     bool is_match = match.size == 0 || contains(slice_from_text(o.id), match) ||
-                    contains(message_key(m), match) || contains(trail_text(m), match) ||
+                    contains(message_key(m), match) ||
+                    contains(msg_history_text(m), match) ||
                     contains(slice_of(o.body.data, o.body.size), match);
     if (is_match) {
         json_object_begin(w, NULL);
@@ -154,34 +157,34 @@ put_if_matching(struct json_writer *w,
 static uint64_t
 total_of(const struct state *s, const struct broker *b, const struct search *search)
 {
-    struct queue_facts f = {0};
-    facts_read_queue(&f, s, b, search->queue, broker_cluster_time_ms(b));
-    const uint64_t totals[MESSAGE_STATES] = {f.waiting, f.delayed, f.held, f.dead};
+    struct queue_sample f = {0};
+    sample_read_queue(&f, s, b, search->queue, broker_cluster_time_ms(b));
+    const uint64_t totals[BROWSE_STATES] = {f.waiting, f.delayed, f.in_flight, f.dead};
     return totals[search->state];
 }
 
 void
-messages_put_page(struct json_writer *w,
-                  const struct state *s,
-                  const struct broker *b,
-                  const struct search *search)
+browse_put_page(struct json_writer *w,
+                const struct state *s,
+                const struct broker *b,
+                const struct search *search)
 {
     const struct queue *q = search->queue;
-    struct walk walk = search->state == MESSAGE_DEAD ? walk_dead(s, q, search->after)
-                                                     : walk_living(q, search->after);
+    struct walk walk = search->state == BROWSE_DEAD ? walk_dead(s, q, search->after)
+                                                    : walk_live(q, search->after);
     uint64_t now_ms = broker_cluster_time_ms(b);
     uint64_t unseen = total_of(s, b, search);
     uint64_t read_bytes = 0;
-    uint32_t looked = 0;
+    uint32_t scanned = 0;
     uint32_t found = 0;
     const struct message *m = NULL;
     json_put_string(w, "queue", q->name);
     json_put_string(w, "state", STATE_NAMES[search->state]);
     json_put_u64(w, "total", unseen);
     json_array_begin(w, "messages");
-    while (unseen > 0 && found < search->count && looked < SEARCH_LOOKED_MOST &&
-           read_bytes < SEARCH_BYTES_MOST && (m = walk_next(&walk)) != NULL) {
-        looked++;
+    while (unseen > 0 && found < search->count && scanned < SEARCH_SCANNED_MAX &&
+           read_bytes < SEARCH_BYTES_MAX && (m = walk_next(&walk)) != NULL) {
+        scanned++;
         if (state_of(q, m, now_ms) != search->state)
             continue;
         unseen--;
@@ -189,7 +192,7 @@ messages_put_page(struct json_writer *w,
         found += put_if_matching(w, search, m);
     }
     json_array_end(w);
-    json_put_u64(w, "scanned", looked);
+    json_put_u64(w, "scanned", scanned);
     if (m != NULL && unseen > 0 && walk_next(&walk) != NULL) {
         char id[UUID_TEXT_SIZE + 1] = "";
         uuid_format(&m->id, id);
@@ -229,25 +232,25 @@ put_attributes(struct json_writer *w, const struct content *c)
 }
 
 static void
-put_life(struct json_writer *w, const struct message_story *story)
+put_life(struct json_writer *w, const struct history_report *history_report)
 {
     json_array_begin(w, "events");
-    for (uint32_t i = 0; i < story->count; i++)
-        story_put_event(w, &story->events[i]);
+    for (uint32_t i = 0; i < history_report->count; i++)
+        message_history_put_event(w, &history_report->events[i]);
     json_array_end(w);
-    json_put_u64(w, "dropped", story->dropped);
-    if (story->lease_until_ms != 0)
-        json_put_u64(w, "lease_until_ms", story->lease_until_ms);
+    json_put_u64(w, "dropped", history_report->dropped);
+    if (history_report->lease_until_ms != 0)
+        json_put_u64(w, "lease_until_ms", history_report->lease_until_ms);
 }
 
 void
-messages_put_one(struct json_writer *w,
-                 const struct queue *q,
-                 const struct message *m,
-                 uint64_t now_ms)
+browse_put_message(struct json_writer *w,
+                   const struct queue *q,
+                   const struct message *m,
+                   uint64_t now_ms)
 {
     struct envelope envelope = envelope_of(m->body, &m->fields);
-    struct message_story story;
+    struct history_report history_report;
     struct opened o;
     opened_init(&o, m);
     put_fields(w, q, &o, state_of(q, m, now_ms));
@@ -259,6 +262,6 @@ messages_put_one(struct json_writer *w,
         json_put_text(w, "kind", envelope.labels.kind);
         json_put_text(w, "path", envelope.labels.path);
     }
-    message_story(q, m, now_ms, &story);
-    put_life(w, &story);
+    message_history_report(q, m, now_ms, &history_report);
+    put_life(w, &history_report);
 }

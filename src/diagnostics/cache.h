@@ -11,16 +11,16 @@
 struct cache {
     uint32_t count;
     struct {
-        struct bytes question;
-        struct bytes answer;
+        struct bytes cache_key;
+        struct bytes value;
     } entries[CACHE_ENTRIES];
 };
 
 /* Frees all. */
 void cache_clear(struct cache *c);
 /* Borrowed until cache_clear(); empty: it is not there. */
-struct slice cache_find(const struct cache *c, struct slice question);
+struct slice cache_find(const struct cache *c, struct slice cache_key);
 /* Copies both, unless the cache is full. */
-void cache_add(struct cache *c, struct slice question, struct slice answer);
+void cache_add(struct cache *c, struct slice cache_key, struct slice reply);
 
 #endif

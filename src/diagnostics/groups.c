@@ -17,13 +17,13 @@ struct counted {
 static struct group
 group_of_dead(const struct message *m)
 {
-    struct group g = {.name = trail_text(m), .count = 1};
-    g.reason = trail_death(m, &g.first_ms);
+    struct group g = {.name = msg_history_text(m), .count = 1};
+    g.reason = msg_history_dead_reason(m, &g.first_ms);
     g.last_ms = g.first_ms;
-    for (uint8_t i = 0; m->trail != NULL && i < m->trail->count; i++) {
-        if (m->trail->events[i].kind == TRAIL_REDRIVEN) {
+    for (uint8_t i = 0; m->history != NULL && i < m->history->count; i++) {
+        if (m->history->events[i].kind == MSG_HISTORY_REDRIVEN) {
             g.retried = 1;
-            g.retried_ms = m->trail->events[i].at_ms;
+            g.retried_ms = m->history->events[i].at_ms;
         }
     }
     return g;
@@ -51,14 +51,14 @@ merge(struct group *to, const struct group *g)
 }
 
 static void
-count_groups(struct walk walk, uint32_t most, struct groups *groups)
+count_groups(struct walk walk, uint32_t max, struct groups *groups)
 {
-    struct counted *all = mem_alloc(most * sizeof *all);
-    struct ranking ranking = {.most = GROUPS_MOST};
+    struct counted *all = mem_alloc(max * sizeof *all);
+    struct ranking ranking = {.max = GROUPS_MAX};
     const struct message *m;
     struct map map;
     map_init(&map);
-    for (; groups->looked < most && (m = walk_next(&walk)) != NULL; groups->looked++) {
+    for (; groups->scanned < max && (m = walk_next(&walk)) != NULL; groups->scanned++) {
         struct group g = groups->is_of_dead
                              ? group_of_dead(m)
                              : (struct group){.name = message_key(m), .count = 1};
@@ -82,21 +82,21 @@ count_groups(struct walk walk, uint32_t most, struct groups *groups)
 }
 
 void
-groups_by_key(const struct queue *q, uint32_t most, struct groups *ret_groups)
+groups_by_key(const struct queue *q, uint32_t max, struct groups *ret_groups)
 {
     *ret_groups = (struct groups){.total = q->messages.count};
-    count_groups(walk_living(q, NULL), most, ret_groups);
+    count_groups(walk_live(q, NULL), max, ret_groups);
 }
 
 void
 groups_by_reason(const struct state *s,
                  const struct queue *q,
-                 uint32_t most,
+                 uint32_t max,
                  struct groups *ret_groups)
 {
     *ret_groups =
         (struct groups){.is_of_dead = true, .total = dead_letters_count(s, q)};
-    count_groups(walk_dead_backward(s, q), most, ret_groups);
+    count_groups(walk_dead_backward(s, q), max, ret_groups);
 }
 
 /* What chooses exactly this group in dlq redrive and dlq purge. */
@@ -106,7 +106,7 @@ put_filter(struct json_writer *w, const struct group *g)
     struct bytes filter = {0};
     if (g->reason == 0)
         return;
-    bytes_printf(&filter, "reason=%s,text=", trail_death_name(g->reason));
+    bytes_printf(&filter, "reason=%s,text=", msg_history_dead_reason_name(g->reason));
     bytes_put_slice(&filter, g->name);
     json_put_text(w, "filter", slice_of(filter.data, filter.size));
     bytes_fini(&filter);
@@ -115,7 +115,7 @@ put_filter(struct json_writer *w, const struct group *g)
 static void
 put_reason(struct json_writer *w, const struct group *g)
 {
-    json_put_string(w, "reason", trail_death_name(g->reason));
+    json_put_string(w, "reason", msg_history_dead_reason_name(g->reason));
     if (g->name.size > 0)
         json_put_text(w, "text", g->name);
     json_put_u64(w, "first_ms", g->first_ms);
@@ -136,12 +136,12 @@ groups_put(struct json_writer *w, const char *key, const struct groups *groups)
         if (groups->is_of_dead)
             put_reason(w, g);
         else
-            json_put_text(w, "key", utf8_head(g->name, LIMIT_KEY_BYTES));
+            json_put_text(w, "key", utf8_prefix(g->name, LIMIT_KEY_BYTES));
         json_put_u64(w, "count", g->count);
         json_object_end(w);
     }
     json_array_end(w);
-    json_put_u64(w, "scanned", groups->looked);
+    json_put_u64(w, "scanned", groups->scanned);
     json_put_u64(w, "total", groups->total);
     json_object_end(w);
 }

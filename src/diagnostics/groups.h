@@ -7,7 +7,7 @@
 #include "base/json.h"
 #include "queue/state.h"
 
-#define GROUPS_MOST 10
+#define GROUPS_MAX 10
 
 struct group {
     struct slice name; /* the key, or the consumer's text; borrowed from a message */
@@ -22,18 +22,18 @@ struct group {
 
 struct groups {
     bool is_of_dead;
-    uint32_t looked;
+    uint32_t scanned;
     uint64_t total; /* more than looked: it is a sample */
     uint32_t count;
-    struct group top[GROUPS_MOST]; /* the largest first */
+    struct group top[GROUPS_MAX]; /* the largest first */
 };
 
 /* Of the oldest so many messages that are not dead. */
-void groups_by_key(const struct queue *q, uint32_t most, struct groups *ret_groups);
+void groups_by_key(const struct queue *q, uint32_t max, struct groups *ret_groups);
 /* Of the newest so many dead letters. */
 void groups_by_reason(const struct state *s,
                       const struct queue *q,
-                      uint32_t most,
+                      uint32_t max,
                       struct groups *ret_groups);
 void groups_put(struct json_writer *w, const char *key, const struct groups *groups);
 

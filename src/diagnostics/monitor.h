@@ -10,13 +10,13 @@
 #include "diagnostics/problems.h"
 #include "diagnostics/rates.h"
 
-#define SURVEY_ROUND_MS 1000
+#define MONITOR_ROUND_MS 1000
 
-struct surveyed_queue {
-    struct tree_node in_survey;
+struct monitored_queue {
+    struct tree_node in_monitor;
     uint32_t number; /* the queue may have been deleted since the last round */
-    struct queue_facts facts;
-    struct trend trend;
+    struct queue_sample sample;
+    struct rates rates;
     struct problems problems;
     uint64_t delivered;    /* its total at the last round */
     uint64_t last_session; /* the number of the last one that was looked at */
@@ -25,8 +25,8 @@ struct surveyed_queue {
 };
 
 /* Others only read it, but for the cache. */
-struct survey {
-    struct cluster_facts cluster;
+struct monitor {
+    struct cluster_sample cluster;
     struct problems cluster_problems;
     struct problems node_problems[LIMIT_PEERS]; /* as cluster.nodes */
     struct tree queues;                         /* by number */
@@ -35,25 +35,27 @@ struct survey {
     struct cache cache; /* emptied by each round */
 };
 
-void survey_init(struct survey *v);
+void monitor_init(struct monitor *v);
 /* Forgets and frees all; v may be used again. Call it when leadership begins or ends. */
-void survey_clear(struct survey *v);
+void monitor_clear(struct monitor *v);
 
-void
-survey_cluster(struct survey *v, const struct cluster_facts *facts, uint64_t now_ms);
+void monitor_cluster(struct monitor *v,
+                     const struct cluster_sample *sample,
+                     uint64_t now_ms);
 /* One round. Unless the broker leads there are counts only: no trends, no problems. */
-void survey_queues(struct survey *v,
-                   const struct state *s,
-                   const struct broker *b,
-                   uint64_t now_ms);
+void monitor_queues(struct monitor *v,
+                    const struct state *s,
+                    const struct broker *b,
+                    uint64_t now_ms);
 
 /* NULL: it is newer than the last round. */
-const struct surveyed_queue *survey_find(const struct survey *v, const struct queue *q);
+const struct monitored_queue *monitor_find(const struct monitor *v,
+                                           const struct queue *q);
 /* The one after that, or with NULL the first. NULL: no more. */
-const struct surveyed_queue *survey_next(const struct survey *v,
-                                         const struct surveyed_queue *after);
+const struct monitored_queue *monitor_next(const struct monitor *v,
+                                           const struct monitored_queue *after);
 /* Adds how many problems there are of each kind and severity. */
-void survey_count(const struct survey *v,
-                  uint32_t counts[PROBLEM_KIND_COUNT][SEVERITY_COUNT]);
+void monitor_count(const struct monitor *v,
+                   uint32_t counts[PROBLEM_KIND_COUNT][SEVERITY_COUNT]);
 
 #endif

@@ -71,43 +71,43 @@ size(uint64_t bytes)
 static void
 put_quoted(struct bytes *out, struct slice text)
 {
-    struct slice head = utf8_head(text, QUOTE_BYTES);
+    struct slice header = utf8_prefix(text, QUOTE_BYTES);
     bytes_put_u8(out, '"');
-    for (size_t i = 0; i < head.size; i++) {
-        uint8_t c = head.data[i];
-        bool is_c1 = c == 0xc2 && head.data[i + 1] < 0xa0;
+    for (size_t i = 0; i < header.size; i++) {
+        uint8_t c = header.data[i];
+        bool is_c1 = c == 0xc2 && header.data[i + 1] < 0xa0;
         bytes_put_u8(out, c < ' ' || c == 0x7f || is_c1 ? ' ' : c);
         i += is_c1;
     }
-    bytes_put_text(out, head.size < text.size ? "...\"" : "\"");
+    bytes_put_text(out, header.size < text.size ? "...\"" : "\"");
 }
 
 /* --- The cluster and its nodes --- */
 
 static uint32_t
-majority(const struct cluster_facts *c)
+majority(const struct cluster_sample *c)
 {
     return c->voters / 2 + 1;
 }
 
 static void
-no_leader(struct sentences *s, const struct subject *of)
+no_leader(struct problem_text *s, const struct problem_subject *of)
 {
-    const struct cluster_facts *c = of->cluster;
+    const struct cluster_sample *c = of->cluster;
     bytes_printf(&s->text,
                  "Node %" PRIu64 " knows no leader: it accepts and delivers nothing.",
                  c->node);
     bytes_printf(
         &s->cause, "It reaches %u of %s, itself included, and a leader needs %u.",
-        c->voters_reached, counted(c->voters, "voting node").text, majority(c));
+        c->voters_connected, counted(c->voters, "voting node").text, majority(c));
     s->next =
-        c->voters_reached < majority(c)
+        c->voters_connected < majority(c)
             ? "Start the nodes that are down, or repair the network between them."
             : "An election takes a few seconds. If this lasts, read the nodes' logs.";
 }
 
 static void
-no_room(struct sentences *s, const struct subject *of)
+no_room(struct problem_text *s, const struct problem_subject *of)
 {
     bytes_put_text(&s->text, "Durable messages are refused.");
     bytes_printf(&s->cause, "They need room on the disks of %u of %s.",
@@ -116,7 +116,7 @@ no_room(struct sentences *s, const struct subject *of)
 }
 
 static void
-time_skew(struct sentences *s, const struct subject *of)
+time_skew(struct problem_text *s, const struct problem_subject *of)
 {
     int64_t skew_ms = of->cluster->time_skew_ms;
     bytes_printf(
@@ -136,20 +136,20 @@ time_skew(struct sentences *s, const struct subject *of)
 }
 
 static void
-node_down(struct sentences *s, const struct subject *of)
+node_down(struct problem_text *s, const struct problem_subject *of)
 {
-    const struct cluster_facts *c = of->cluster;
-    bytes_printf(&s->text, "Not reachable, which leaves %u of %s.", c->voters_reached,
+    const struct cluster_sample *c = of->cluster;
+    bytes_printf(&s->text, "Not reachable, which leaves %u of %s.", c->voters_connected,
                  counted(c->voters, "voting node").text);
     bytes_printf(&s->cause, "It is stopped, or cut off from node %" PRIu64 ".",
                  c->node);
-    if (c->voters_reached == majority(c))
+    if (c->voters_connected == majority(c))
         bytes_put_text(&s->cause, " No other node can be spared now.");
     s->next = "Start it or check its network. If it is gone for good, replace it.";
 }
 
 static void
-node_behind(struct sentences *s, const struct subject *of)
+node_behind(struct problem_text *s, const struct problem_subject *of)
 {
     const uint64_t *h = of->node->health;
     bytes_printf(&s->text, "At least %s behind the leader.",
@@ -163,7 +163,7 @@ node_behind(struct sentences *s, const struct subject *of)
 }
 
 static void
-disk_full(struct sentences *s, const struct subject *of)
+disk_full(struct problem_text *s, const struct problem_subject *of)
 {
     const uint64_t *h = of->node->health;
     bytes_put_text(&s->text, "The disk is full");
@@ -177,7 +177,7 @@ disk_full(struct sentences *s, const struct subject *of)
 }
 
 static void
-disk_low(struct sentences *s, const struct subject *of)
+disk_low(struct problem_text *s, const struct problem_subject *of)
 {
     const uint64_t *h = of->node->health;
     bytes_printf(&s->text, "Only %s of the disk's %s are free.",
@@ -189,7 +189,7 @@ disk_low(struct sentences *s, const struct subject *of)
 }
 
 static void
-disk_slow(struct sentences *s, const struct subject *of)
+disk_slow(struct problem_text *s, const struct problem_subject *of)
 {
     uint64_t sync_ms = of->node->health[HEALTH_SYNC_US] / 1000;
     bytes_put_text(&s->text, "The disk is slow");
@@ -204,7 +204,7 @@ disk_slow(struct sentences *s, const struct subject *of)
 }
 
 static void
-clock_skew(struct sentences *s, const struct subject *of)
+clock_skew(struct problem_text *s, const struct problem_subject *of)
 {
     const uint64_t *h = of->node->health;
     bytes_printf(&s->text, "The clock is %s %s the rest of the cluster.",
@@ -219,10 +219,10 @@ clock_skew(struct sentences *s, const struct subject *of)
 }
 
 static void
-memory(struct sentences *s, const struct subject *of)
+memory(struct problem_text *s, const struct problem_subject *of)
 {
     const uint64_t *h = of->node->health;
-    if (h[HEALTH_MEMORY_SHORT] != 0)
+    if (h[HEALTH_MEMORY_PRESSURE] != 0)
         bytes_printf(&s->text, "Nearly all of its %s of memory are in use.",
                      size(h[HEALTH_MEMORY_BYTES]).text);
     else
@@ -234,7 +234,7 @@ memory(struct sentences *s, const struct subject *of)
 }
 
 static void
-certificate(struct sentences *s, const struct subject *of)
+certificate(struct problem_text *s, const struct problem_subject *of)
 {
     enum health which = problems_first_certificate(of->node);
     bool is_client = which == HEALTH_CLIENT_CERTIFICATE_MS;
@@ -252,7 +252,7 @@ certificate(struct sentences *s, const struct subject *of)
 }
 
 static void
-archive(struct sentences *s, const struct subject *of)
+archive(struct problem_text *s, const struct problem_subject *of)
 {
     const uint64_t *h = of->node->health;
     bool is_lost = h[HEALTH_SEGMENTS_LOST] > 0;
@@ -272,9 +272,9 @@ archive(struct sentences *s, const struct subject *of)
 /* --- Queues --- */
 
 static void
-nearly_full(struct sentences *s, const struct subject *of)
+nearly_full(struct problem_text *s, const struct problem_subject *of)
 {
-    const struct queue_facts *f = of->queue;
+    const struct queue_sample *f = of->queue;
     bool is_memory = f->memory_percent > f->messages_percent;
     bytes_printf(&s->text, "%" PRIu64 "%% full.",
                  is_memory ? f->memory_percent : f->messages_percent);
@@ -286,7 +286,7 @@ nearly_full(struct sentences *s, const struct subject *of)
 }
 
 static void
-missed(struct sentences *s, const struct subject *of)
+missed(struct problem_text *s, const struct problem_subject *of)
 {
     bytes_printf(&s->text, "Has missed %s of its topic so far.",
                  counted(of->queue->missed, "message").text);
@@ -298,13 +298,13 @@ missed(struct sentences *s, const struct subject *of)
 static const struct group *
 dominant(const struct groups *groups)
 {
-    return groups->count > 0 && 2 * groups->top[0].count > groups->looked
+    return groups->count > 0 && 2 * groups->top[0].count > groups->scanned
                ? &groups->top[0]
                : NULL;
 }
 
 static void
-dead_letters(struct sentences *s, const struct subject *of)
+dead_letters(struct problem_text *s, const struct problem_subject *of)
 {
     static const char *const causes[DEAD_REASONS] = {
         [DEAD_NACK] = "Rejected by a consumer. ",
@@ -325,9 +325,10 @@ dead_letters(struct sentences *s, const struct subject *of)
     const struct group *g = dominant(&groups);
     bytes_put_text(&s->text, counted(of->queue->dead, "dead letter").text);
     if (g != NULL && g->name.size > 0) {
-        bytes_put_text(&s->text, g->count == groups.total       ? ": "
-                                 : groups.looked < groups.total ? ", the newest mostly "
-                                                                : ", mostly ");
+        bytes_put_text(&s->text, g->count == groups.total ? ": "
+                                 : groups.scanned < groups.total
+                                     ? ", the newest mostly "
+                                     : ", mostly ");
         put_quoted(&s->text, g->name);
     }
     bytes_put_u8(&s->text, '.');
@@ -338,29 +339,29 @@ dead_letters(struct sentences *s, const struct subject *of)
 }
 
 static void
-no_consumer(struct sentences *s, const struct subject *of)
+no_consumer(struct problem_text *s, const struct problem_subject *of)
 {
-    const struct queue_facts *f = of->queue;
+    const struct queue_sample *f = of->queue;
     bytes_printf(&s->text, "%s waiting, and no consumer.",
                  counted(f->waiting, "message").text);
     bytes_printf(&s->cause,
                  "None is connected, and nothing was delivered for at least %s.",
-                 duration(facts_age_ms(f->delivered_ms, of->now_ms)).text);
+                 duration(sample_age_ms(f->delivered_ms, of->now_ms)).text);
     s->next = "Start a consumer, or check why it cannot log in.";
 }
 
 static void
-explain_waiting(struct sentences *s, const struct subject *of)
+explain_waiting(struct problem_text *s, const struct problem_subject *of)
 {
-    const struct queue_facts *f = of->queue;
+    const struct queue_sample *f = of->queue;
     struct groups groups = {.count = 0};
-    bool has_room = f->consumers_with_room + f->polls > 0;
+    bool has_capacity = f->consumers_ready + f->polls > 0;
     s->next = "Add consumers, or raise their capacity.";
-    if (has_room && f->has_key_limit) {
+    if (has_capacity && f->has_key_limit) {
         bytes_put_text(&s->cause, "Consumers have room, but key-mode makes messages "
                                   "wait for others of their key.");
         s->next = "Spread the messages over more keys, or handle each one faster.";
-    } else if (has_room || f->consumers == 0) {
+    } else if (has_capacity || f->consumers == 0) {
         bytes_put_text(&s->cause, "Consumers do not take them fast enough.");
     } else if (f->consumers == 1) {
         bytes_put_text(&s->cause, "Its only consumer is full.");
@@ -379,18 +380,18 @@ explain_waiting(struct sentences *s, const struct subject *of)
 }
 
 static void
-growing(struct sentences *s, const struct subject *of)
+growing(struct problem_text *s, const struct problem_subject *of)
 {
-    const struct queue_facts *f = of->queue;
+    const struct queue_sample *f = of->queue;
     bytes_printf(&s->text, "%s waiting, up by %s in the last %s.",
                  counted(f->waiting, "message").text,
                  number(f->waiting - f->earlier_waiting).text,
-                 duration(facts_age_ms(f->earlier_ms, of->now_ms)).text);
+                 duration(sample_age_ms(f->earlier_ms, of->now_ms)).text);
     explain_waiting(s, of);
 }
 
 static void
-backlog(struct sentences *s, const struct subject *of)
+backlog(struct problem_text *s, const struct problem_subject *of)
 {
     bytes_printf(&s->text, "%s waiting, the oldest for %s.",
                  counted(of->queue->waiting, "message").text,
@@ -399,7 +400,7 @@ backlog(struct sentences *s, const struct subject *of)
 }
 
 static void
-stuck_holder(struct sentences *s, const struct subject *of)
+stuck_consumer(struct problem_text *s, const struct problem_subject *of)
 {
     bytes_printf(&s->text, "Session %" PRIu64 " has held a message for %s.",
                  of->queue->slowest_session, duration(of->queue->slowest_age_ms).text);
@@ -409,7 +410,7 @@ stuck_holder(struct sentences *s, const struct subject *of)
 }
 
 static void
-behind(struct sentences *s, const struct subject *of)
+behind(struct problem_text *s, const struct problem_subject *of)
 {
     bytes_printf(&s->text, "%s behind its topic.",
                  counted(of->queue->lag, "message").text);
@@ -420,7 +421,7 @@ behind(struct sentences *s, const struct subject *of)
 }
 
 static void
-paused(struct sentences *s, const struct subject *of)
+paused(struct problem_text *s, const struct problem_subject *of)
 {
     bytes_printf(&s->text, "Paused, %s behind its topic.",
                  counted(of->queue->lag, "message").text);
@@ -429,21 +430,23 @@ paused(struct sentences *s, const struct subject *of)
 }
 
 static void
-run_failed(struct sentences *s, const struct subject *of)
+task_failed(struct problem_text *s, const struct problem_subject *of)
 {
     bytes_printf(&s->text, "Its last run failed after %s.",
-                 counted(of->queue->run_moved, "message").text);
-    bytes_put_text(&s->cause, failure_text(of->queue->run_failure));
+                 counted(of->queue->task_moved, "message").text);
+    bytes_put_text(&s->cause, failure_text(of->queue->task_failure));
     s->next = "Remove the cause and start it again. What was moved stays moved.";
 }
 
 void
-sentences_init(struct sentences *s, enum problem_kind kind, const struct subject *of)
+problem_text_init(struct problem_text *s,
+                  enum problem_kind kind,
+                  const struct problem_subject *of)
 {
-    static void (*const writers[PROBLEM_KIND_COUNT])(struct sentences *,
-                                                     const struct subject *) = {
+    static void (*const writers[PROBLEM_KIND_COUNT])(struct problem_text *,
+                                                     const struct problem_subject *) = {
         [PROBLEM_NO_LEADER] = no_leader,
-        [PROBLEM_NO_ROOM] = no_room,
+        [PROBLEM_NO_DISK_SPACE] = no_room,
         [PROBLEM_TIME_SKEW] = time_skew,
         [PROBLEM_NODE_DOWN] = node_down,
         [PROBLEM_NODE_BEHIND] = node_behind,
@@ -460,24 +463,24 @@ sentences_init(struct sentences *s, enum problem_kind kind, const struct subject
         [PROBLEM_NO_CONSUMER] = no_consumer,
         [PROBLEM_GROWING] = growing,
         [PROBLEM_BACKLOG] = backlog,
-        [PROBLEM_STUCK_HOLDER] = stuck_holder,
+        [PROBLEM_STUCK_CONSUMER] = stuck_consumer,
         [PROBLEM_BEHIND] = behind,
         [PROBLEM_PAUSED] = paused,
-        [PROBLEM_RUN_FAILED] = run_failed,
+        [PROBLEM_TASK_FAILED] = task_failed,
     };
-    *s = (struct sentences){.next = NULL};
+    *s = (struct problem_text){.next = NULL};
     writers[kind](s, of);
 }
 
 void
-sentences_fini(struct sentences *s)
+problem_text_fini(struct problem_text *s)
 {
     bytes_fini(&s->text);
     bytes_fini(&s->cause);
 }
 
 void
-sentences_print(const struct sentences *s, uint64_t age_ms, struct bytes *out)
+problem_text_print(const struct problem_text *s, uint64_t age_ms, struct bytes *out)
 {
     bytes_printf(out, ", for %s\n       %.*s\n       %.*s\n       %s",
                  duration(age_ms).text, (int)s->text.size, (const char *)s->text.data,

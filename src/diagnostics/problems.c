@@ -52,19 +52,19 @@ judge_skew(uint64_t skew_ms)
 }
 
 void
-problems_judge_cluster(struct problems *p,
-                       const struct cluster_facts *f,
+problems_check_cluster(struct problems *p,
+                       const struct cluster_sample *f,
                        uint64_t now_ms)
 {
     p->worst = SEVERITY_NONE;
     set(p, PROBLEM_NO_LEADER, wrong_if(!f->is_serving, SEVERITY_NONE), now_ms);
-    set(p, PROBLEM_NO_ROOM, wrong_if(f->is_serving && !f->has_room, SEVERITY_NONE),
-        now_ms);
+    set(p, PROBLEM_NO_DISK_SPACE,
+        wrong_if(f->is_serving && !f->has_disk_space, SEVERITY_NONE), now_ms);
     set(p, PROBLEM_TIME_SKEW, judge_skew((uint64_t)llabs(f->time_skew_ms)), now_ms);
 }
 
 enum health
-problems_first_certificate(const struct node_facts *f)
+problems_first_certificate(const struct node_sample *f)
 {
     uint64_t client_ms = f->health[HEALTH_CLIENT_CERTIFICATE_MS];
     uint64_t cluster_ms = f->health[HEALTH_CLUSTER_CERTIFICATE_MS];
@@ -74,7 +74,7 @@ problems_first_certificate(const struct node_facts *f)
 }
 
 static enum severity
-judge_certificate(const struct node_facts *f, uint64_t now_ms)
+judge_certificate(const struct node_sample *f, uint64_t now_ms)
 {
     uint64_t end_ms = f->health[problems_first_certificate(f)];
     if (end_ms == 0 || end_ms >= now_ms + PROBLEM_CERTIFICATE_DAYS * DAY_MS)
@@ -83,7 +83,7 @@ judge_certificate(const struct node_facts *f, uint64_t now_ms)
 }
 
 void
-problems_judge_node(struct problems *p, const struct node_facts *f, uint64_t now_ms)
+problems_check_node(struct problems *p, const struct node_sample *f, uint64_t now_ms)
 {
     const uint64_t *h = f->health;
     bool is_full = h[HEALTH_DISK_FULL] != 0;
@@ -91,8 +91,8 @@ problems_judge_node(struct problems *p, const struct node_facts *f, uint64_t now
         h[HEALTH_DISK_FREE_BYTES] < h[HEALTH_DISK_BYTES] / 100 * DISK_LOW_PERCENT;
     p->worst = SEVERITY_NONE;
     set(p, PROBLEM_NODE_DOWN,
-        f->is_reached ? SEVERITY_NONE : wrong_if(f->is_voter, SEVERITY_WARN), now_ms);
-    set(p, PROBLEM_NODE_BEHIND, warn_if(f->is_reached && f->lag_ms >= NODE_LAG_MS),
+        f->is_connected ? SEVERITY_NONE : wrong_if(f->is_voter, SEVERITY_WARN), now_ms);
+    set(p, PROBLEM_NODE_BEHIND, warn_if(f->is_connected && f->lag_ms >= NODE_LAG_MS),
         now_ms - f->lag_ms);
     set(p, PROBLEM_DISK_FULL, wrong_if(is_full, SEVERITY_NONE), now_ms);
     set(p, PROBLEM_DISK_LOW, warn_if(is_low && !is_full), now_ms);
@@ -100,7 +100,7 @@ problems_judge_node(struct problems *p, const struct node_facts *f, uint64_t now
     set(p, PROBLEM_CLOCK_SKEW,
         judge_skew(h[HEALTH_CLOCK_AHEAD_MS] + h[HEALTH_CLOCK_BEHIND_MS]), now_ms);
     set(p, PROBLEM_MEMORY,
-        wrong_if(h[HEALTH_MEMORY_SHORT] != 0 ||
+        wrong_if(h[HEALTH_MEMORY_PRESSURE] != 0 ||
                      h[HEALTH_MEMORY_PERCENT] >= FULL_PERCENT,
                  warn_if(h[HEALTH_MEMORY_PERCENT] >= NEARLY_FULL_PERCENT)),
         now_ms);
@@ -113,18 +113,18 @@ problems_judge_node(struct problems *p, const struct node_facts *f, uint64_t now
 static bool
 is_recent(uint64_t then_ms, uint64_t now_ms)
 {
-    return then_ms != 0 && facts_age_ms(then_ms, now_ms) < RECENT_MS;
+    return then_ms != 0 && sample_age_ms(then_ms, now_ms) < RECENT_MS;
 }
 
 /* One of three at most. Dead letters of other queues are expected to lie there, and
  * consumers that poll without waiting show only by what they take. */
 static void
-judge_waiting(struct problems *p, const struct queue_facts *f, uint64_t now_ms)
+judge_waiting(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
 {
     uint64_t since_ms = now_ms - f->oldest_age_ms;
-    bool is_late = f->oldest_age_ms >= WAIT_MS && !f->has_strays;
-    bool is_deserted = f->consumers == 0 && f->polls == 0 && f->held == 0 &&
-                       facts_age_ms(f->delivered_ms, now_ms) >= WAIT_MS;
+    bool is_late = f->oldest_age_ms >= WAIT_MS && !f->has_foreign_dead_letter;
+    bool is_deserted = f->consumers == 0 && f->polls == 0 && f->in_flight == 0 &&
+                       sample_age_ms(f->delivered_ms, now_ms) >= WAIT_MS;
     bool is_growing = f->waiting >= f->earlier_waiting + GROWTH_MESSAGES;
     set(p, PROBLEM_NO_CONSUMER, warn_if(is_late && is_deserted), since_ms);
     set(p, PROBLEM_GROWING, warn_if(is_late && !is_deserted && is_growing), since_ms);
@@ -135,19 +135,19 @@ judge_waiting(struct problems *p, const struct queue_facts *f, uint64_t now_ms)
 }
 
 static enum severity
-judge_dead_letters(const struct queue_facts *f, uint64_t now_ms)
+judge_dead_letters(const struct queue_sample *f, uint64_t now_ms)
 {
-    if (f->dead + f->dead_elsewhere == 0 || !is_recent(f->died_ms, now_ms))
+    if (f->dead + f->dead_elsewhere == 0 || !is_recent(f->dead_lettered_ms, now_ms))
         return SEVERITY_NONE;
     return wrong_if(f->dead >= MANY_DEAD_LETTERS, SEVERITY_WARN);
 }
 
 void
-problems_judge_queue(struct problems *p, const struct queue_facts *f, uint64_t now_ms)
+problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
 {
     uint64_t percent = f->messages_percent > f->memory_percent ? f->messages_percent
                                                                : f->memory_percent;
-    bool is_behind = f->lag > 0 && facts_age_ms(f->caught_up_ms, now_ms) >= WAIT_MS;
+    bool is_behind = f->lag > 0 && sample_age_ms(f->caught_up_ms, now_ms) >= WAIT_MS;
     p->worst = SEVERITY_NONE;
     judge_waiting(p, f, now_ms);
     set(p, PROBLEM_NEARLY_FULL,
@@ -155,13 +155,13 @@ problems_judge_queue(struct problems *p, const struct queue_facts *f, uint64_t n
         now_ms);
     set(p, PROBLEM_MISSED, wrong_if(is_recent(f->missed_ms, now_ms), SEVERITY_NONE),
         f->missed_ms);
-    set(p, PROBLEM_DEAD_LETTERS, judge_dead_letters(f, now_ms), f->died_ms);
-    set(p, PROBLEM_STUCK_HOLDER, warn_if(f->slowest_age_ms >= STUCK_MS),
+    set(p, PROBLEM_DEAD_LETTERS, judge_dead_letters(f, now_ms), f->dead_lettered_ms);
+    set(p, PROBLEM_STUCK_CONSUMER, warn_if(f->slowest_age_ms >= STUCK_MS),
         now_ms - f->slowest_age_ms);
     set(p, PROBLEM_BEHIND, warn_if(is_behind && !f->is_paused), f->caught_up_ms);
     set(p, PROBLEM_PAUSED, warn_if(f->is_paused), now_ms);
-    set(p, PROBLEM_RUN_FAILED, warn_if(is_recent(f->run_failed_ms, now_ms)),
-        f->run_failed_ms);
+    set(p, PROBLEM_TASK_FAILED, warn_if(is_recent(f->task_failed_ms, now_ms)),
+        f->task_failed_ms);
 }
 
 const char *

@@ -13,7 +13,7 @@
 /* clang-format off */
 #define PROBLEM_KINDS(X) \
     X(PROBLEM_NO_LEADER, "no-leader") \
-    X(PROBLEM_NO_ROOM, "no-room") \
+    X(PROBLEM_NO_DISK_SPACE, "no-room") \
     X(PROBLEM_TIME_SKEW, "time-skew") \
     X(PROBLEM_NODE_DOWN, "node-down") \
     X(PROBLEM_NODE_BEHIND, "node-behind") \
@@ -30,10 +30,10 @@
     X(PROBLEM_NO_CONSUMER, "no-consumer") \
     X(PROBLEM_GROWING, "growing") \
     X(PROBLEM_BACKLOG, "backlog") \
-    X(PROBLEM_STUCK_HOLDER, "stuck-holder") \
+    X(PROBLEM_STUCK_CONSUMER, "stuck-holder") \
     X(PROBLEM_BEHIND, "behind") \
     X(PROBLEM_PAUSED, "paused") \
-    X(PROBLEM_RUN_FAILED, "task-failed")
+    X(PROBLEM_TASK_FAILED, "task-failed")
 
 enum problem_kind {
 #define X(constant, name) constant,
@@ -58,16 +58,16 @@ struct problems {
 };
 
 /* Each brings p up to date. A problem that goes on keeps its since_ms. */
-void problems_judge_cluster(struct problems *p,
-                            const struct cluster_facts *f,
+void problems_check_cluster(struct problems *p,
+                            const struct cluster_sample *f,
                             uint64_t now_ms);
 void
-problems_judge_node(struct problems *p, const struct node_facts *f, uint64_t now_ms);
+problems_check_node(struct problems *p, const struct node_sample *f, uint64_t now_ms);
 void
-problems_judge_queue(struct problems *p, const struct queue_facts *f, uint64_t now_ms);
+problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t now_ms);
 
 /* Which of a node's two certificates expires first. */
-enum health problems_first_certificate(const struct node_facts *f);
+enum health problems_first_certificate(const struct node_sample *f);
 const char *problem_kind_name(enum problem_kind kind);
 const char *severity_name(enum severity severity);
 

@@ -6,9 +6,9 @@
 void
 ranking_offer(struct ranking *r, struct ranked entry)
 {
-    assert(r->most > 0 && r->most <= RANKING_MOST);
+    assert(r->max > 0 && r->max <= RANKING_MAX);
     r->offered++;
-    if (r->count < r->most)
+    if (r->count < r->max)
         r->count++;
     else if (entry.score <= r->top[r->count - 1].score)
         return;

@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#define RANKING_MOST 50
+#define RANKING_MAX 50
 
 struct ranked {
     uint64_t score;
@@ -14,10 +14,10 @@ struct ranked {
 
 /* Begin with all zero but most. */
 struct ranking {
-    uint32_t most; /* 1 to RANKING_MOST */
+    uint32_t max; /* 1 to RANKING_MAX */
     uint32_t count;
     uint64_t offered;
-    struct ranked top[RANKING_MOST]; /* the highest first; of equal ones, the earlier */
+    struct ranked top[RANKING_MAX]; /* the highest first; of equal ones, the earlier */
 };
 
 void ranking_offer(struct ranking *r, struct ranked entry);

@@ -10,51 +10,51 @@
 
 #define BASE_MS 5000
 
-struct trend_minute {
+struct rates_minute {
     uint32_t measured_ms;
     uint32_t counts[FLOWS];
 };
 
 void
-trend_init(struct trend *t, const struct trend_reading *first)
+rates_init(struct rates *t, const struct rates_reading *first)
 {
-    *t = (struct trend){
+    *t = (struct rates){
         .since_ms = first->at_ms, .last = *first, .base = *first, .next_base = *first};
 }
 
 void
-trend_fini(struct trend *t)
+rates_fini(struct rates *t)
 {
     mem_free(t->minutes);
 }
 
 /* The quiet part of the running minute was measured too. */
 static void
-make_minutes(struct trend *t)
+make_minutes(struct rates *t)
 {
     uint64_t minute = t->last.at_ms / MINUTE_MS;
     uint64_t from_ms =
         minute * MINUTE_MS > t->since_ms ? minute * MINUTE_MS : t->since_ms;
-    t->minutes = mem_calloc(TREND_MINUTES, sizeof *t->minutes);
-    t->minutes[minute % TREND_MINUTES].measured_ms =
+    t->minutes = mem_calloc(RATES_MINUTES, sizeof *t->minutes);
+    t->minutes[minute % RATES_MINUTES].measured_ms =
         (uint32_t)(t->last.at_ms - from_ms);
 }
 
 static void
-add_to_minute(struct trend *t, const struct trend_reading *reading)
+add_to_minute(struct rates *t, const struct rates_reading *reading)
 {
     uint64_t minute = reading->at_ms / MINUTE_MS;
     uint64_t begun = minute - t->last.at_ms / MINUTE_MS;
-    for (uint64_t i = 0; i < begun && i < TREND_MINUTES; i++)
-        t->minutes[(minute - i) % TREND_MINUTES] = (struct trend_minute){0};
-    struct trend_minute *to = &t->minutes[minute % TREND_MINUTES];
+    for (uint64_t i = 0; i < begun && i < RATES_MINUTES; i++)
+        t->minutes[(minute - i) % RATES_MINUTES] = (struct rates_minute){0};
+    struct rates_minute *to = &t->minutes[minute % RATES_MINUTES];
     to->measured_ms += (uint32_t)(reading->at_ms - t->last.at_ms);
     for (enum flow flow = 0; flow < FLOWS; flow++)
         to->counts[flow] += (uint32_t)(reading->totals[flow] - t->last.totals[flow]);
 }
 
 void
-trend_add(struct trend *t, const struct trend_reading *reading)
+rates_add(struct rates *t, const struct rates_reading *reading)
 {
     assert(reading->at_ms >= t->last.at_ms);
     if (t->minutes == NULL &&
@@ -76,20 +76,20 @@ rate_of(uint64_t count, uint64_t ms)
 }
 
 bool
-trend_has_rates(const struct trend *t)
+rates_has_rates(const struct rates *t)
 {
     return t->last.at_ms > t->base.at_ms;
 }
 
 double
-trend_rate(const struct trend *t, enum flow flow)
+rates_rate(const struct rates *t, enum flow flow)
 {
     return rate_of(t->last.totals[flow] - t->base.totals[flow],
                    t->last.at_ms - t->base.at_ms);
 }
 
 void
-trend_put_rate(struct json_writer *w, const char *key, double rate)
+rates_put_rate(struct json_writer *w, const char *key, double rate)
 {
     char text[32] = "0";
     if (rate > 0)
@@ -99,26 +99,26 @@ trend_put_rate(struct json_writer *w, const char *key, double rate)
 
 static void
 put_minute(struct json_writer *w,
-           const struct trend *t,
+           const struct rates *t,
            enum flow flow,
            uint64_t minute)
 {
-    struct trend_minute m = {0};
+    struct rates_minute m = {0};
     if (t->minutes != NULL)
-        m = t->minutes[minute % TREND_MINUTES];
-    if (minute < t->since_ms / MINUTE_MS || !trend_has_rates(t))
+        m = t->minutes[minute % RATES_MINUTES];
+    if (minute < t->since_ms / MINUTE_MS || !rates_has_rates(t))
         json_put_raw(w, NULL, slice_from_text("null"));
     else if (flow == FLOW_DEAD)
         json_put_u64(w, NULL, m.counts[flow]);
     else
-        trend_put_rate(w, NULL, rate_of(m.counts[flow], m.measured_ms));
+        rates_put_rate(w, NULL, rate_of(m.counts[flow], m.measured_ms));
 }
 
 void
-trend_put_history(struct json_writer *w, const struct trend *t, uint32_t minutes)
+rates_put_history(struct json_writer *w, const struct rates *t, uint32_t minutes)
 {
     static const char *const names[FLOWS] = {"in", "out", "dead"};
-    assert(minutes <= TREND_MINUTES);
+    assert(minutes <= RATES_MINUTES);
     json_object_begin(w, "history");
     for (enum flow flow = 0; flow < FLOWS; flow++) {
         json_array_begin(w, names[flow]);

@@ -7,7 +7,7 @@
 
 #include "base/json.h"
 
-#define TREND_MINUTES 60
+#define RATES_MINUTES 60
 #define MINUTE_MS     UINT64_C(60000)
 #define HOUR_MS       (60 * MINUTE_MS)
 
@@ -18,31 +18,31 @@ enum flow {
     FLOWS
 };
 
-struct trend_reading {
+struct rates_reading {
     uint64_t at_ms;
     uint64_t totals[FLOWS];
 };
 
-struct trend {
+struct rates {
     uint64_t since_ms;
-    struct trend_reading last;
-    struct trend_reading base;      /* the present rates are measured from here */
-    struct trend_reading next_base; /* and soon from here */
-    struct trend_minute *minutes;   /* a ring by the minute since 1970, or NULL */
+    struct rates_reading last;
+    struct rates_reading base;      /* the present rates are measured from here */
+    struct rates_reading next_base; /* and soon from here */
+    struct rates_minute *minutes;   /* a ring by the minute since 1970, or NULL */
 };
 
-void trend_init(struct trend *t, const struct trend_reading *first);
-void trend_fini(struct trend *t);
+void rates_init(struct rates *t, const struct rates_reading *first);
+void rates_fini(struct rates *t);
 /* Neither the time nor a total may be below that of the last reading. */
-void trend_add(struct trend *t, const struct trend_reading *reading);
+void rates_add(struct rates *t, const struct rates_reading *reading);
 
 /* False: there is only one reading so far. */
-bool trend_has_rates(const struct trend *t);
+bool rates_has_rates(const struct rates *t);
 /* Messages a second over the last five to ten seconds. */
-double trend_rate(const struct trend *t, enum flow flow);
+double rates_rate(const struct rates *t, enum flow flow);
 
-void trend_put_rate(struct json_writer *w, const char *key, double rate);
+void rates_put_rate(struct json_writer *w, const char *key, double rate);
 /* The member "history", with so many minutes up to the running one. */
-void trend_put_history(struct json_writer *w, const struct trend *t, uint32_t minutes);
+void rates_put_history(struct json_writer *w, const struct rates *t, uint32_t minutes);
 
 #endif

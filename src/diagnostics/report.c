@@ -20,7 +20,7 @@
 #define TOPIC_HOURS          168
 
 const struct queue *
-report_seen(const struct report *r, const struct surveyed_queue *sq)
+report_seen(const struct report *r, const struct monitored_queue *sq)
 {
     const struct queue *q = state_queue(r->state, sq->number);
     return q != NULL && r->sees_cb(r->ctx, q) ? q : NULL;
@@ -48,19 +48,22 @@ offer_problems(struct ranking *ranking, const struct problems *p)
 
 /* Finds out whose problems p are. Gives the queue, if they are a queue's. */
 static const struct queue *
-find_subject(const struct report *r, const struct problems *p, struct subject *ret_of)
+find_subject(const struct report *r,
+             const struct problems *p,
+             struct problem_subject *ret_of)
 {
-    const struct survey *v = r->survey;
-    *ret_of = (struct subject){
+    const struct monitor *v = r->monitor;
+    *ret_of = (struct problem_subject){
         .now_ms = r->now_ms, .cluster = &v->cluster, .state = r->state};
     for (uint32_t i = 0; i < v->cluster.node_count; i++)
         if (p == &v->node_problems[i])
             ret_of->node = &v->cluster.nodes[i];
     if (p == &v->cluster_problems || ret_of->node != NULL)
         return NULL;
-    const struct surveyed_queue *sq = CONTAINER_OF(p, struct surveyed_queue, problems);
+    const struct monitored_queue *sq =
+        CONTAINER_OF(p, struct monitored_queue, problems);
     const struct queue *q = state_queue(r->state, sq->number);
-    ret_of->queue = &sq->facts;
+    ret_of->queue = &sq->sample;
     ret_of->readable = r->reads_cb(r->ctx, q) ? q : NULL;
     return q;
 }
@@ -72,10 +75,10 @@ put_problem(struct report *r,
             struct bytes *text)
 {
     struct json_writer *w = &r->w;
-    struct subject of;
-    struct sentences s;
+    struct problem_subject of;
+    struct problem_text s;
     const struct queue *q = find_subject(r, p, &of);
-    sentences_init(&s, kind, &of);
+    problem_text_init(&s, kind, &of);
     json_object_begin(w, NULL);
     json_put_string(w, "kind", problem_kind_name(kind));
     put_severity(w, p->severity[kind]);
@@ -95,20 +98,20 @@ put_problem(struct report *r,
             bytes_printf(text, "node %" PRIu64, of.node->id);
         else
             bytes_put_text(text, q != NULL ? q->name : "the cluster");
-        sentences_print(&s, facts_age_ms(p->since_ms[kind], r->now_ms), text);
+        problem_text_print(&s, sample_age_ms(p->since_ms[kind], r->now_ms), text);
     }
-    sentences_fini(&s);
+    problem_text_fini(&s);
 }
 
 static void
 offer_all_problems(const struct report *r, struct ranking *ranking)
 {
-    const struct survey *v = r->survey;
-    const struct surveyed_queue *sq = NULL;
+    const struct monitor *v = r->monitor;
+    const struct monitored_queue *sq = NULL;
     offer_problems(ranking, &v->cluster_problems);
     for (uint32_t i = 0; r->sees_nodes && i < v->cluster.node_count; i++)
         offer_problems(ranking, &v->node_problems[i]);
-    while ((sq = survey_next(v, sq)) != NULL)
+    while ((sq = monitor_next(v, sq)) != NULL)
         if (sq->problems.worst != SEVERITY_NONE && report_seen(r, sq) != NULL)
             offer_problems(ranking, &sq->problems);
 }
@@ -116,11 +119,11 @@ offer_all_problems(const struct report *r, struct ranking *ranking)
 void
 report_problems(struct report *r, const struct queue *only, struct bytes *text)
 {
-    struct ranking ranking = {.most = RANKING_MOST};
-    const struct surveyed_queue *sq;
+    struct ranking ranking = {.max = RANKING_MAX};
+    const struct monitored_queue *sq;
     if (only == NULL)
         offer_all_problems(r, &ranking);
-    else if ((sq = survey_find(r->survey, only)) != NULL)
+    else if ((sq = monitor_find(r->monitor, only)) != NULL)
         offer_problems(&ranking, &sq->problems);
     json_array_begin(&r->w, "problems");
     for (uint32_t i = 0; i < ranking.count; i++)
@@ -138,17 +141,17 @@ report_problems(struct report *r, const struct queue *only, struct bytes *text)
 void
 report_nodes(struct report *r)
 {
-    const struct cluster_facts *c = &r->survey->cluster;
+    const struct cluster_sample *c = &r->monitor->cluster;
     struct json_writer *w = &r->w;
     if (!r->sees_nodes)
         return;
     json_array_begin(w, "nodes");
     for (uint32_t i = 0; i < c->node_count; i++) {
-        const struct node_facts *n = &c->nodes[i];
+        const struct node_sample *n = &c->nodes[i];
         json_object_begin(w, NULL);
         json_put_u64(w, "id", n->id);
         json_put_string(w, "role", n->role);
-        if (c->is_serving && n->is_reached) {
+        if (c->is_serving && n->is_connected) {
             json_put_u64(w, "lag_entries", n->lag_entries);
             json_put_u64(w, "lag_ms", n->lag_ms);
         }
@@ -158,7 +161,7 @@ report_nodes(struct report *r)
         }
         if (n->health[HEALTH_SYNC_US] != 0)
             json_put_u64(w, "sync_us", n->health[HEALTH_SYNC_US]);
-        put_severity(w, r->survey->node_problems[i].worst);
+        put_severity(w, r->monitor->node_problems[i].worst);
         json_object_end(w);
     }
     json_array_end(w);
@@ -170,7 +173,7 @@ report_nodes(struct report *r)
 struct sum {
     uint64_t queues;
     uint64_t waiting;
-    uint64_t held;
+    uint64_t in_flight;
     uint64_t delayed;
     uint64_t dead;
     bool has_rates;
@@ -179,16 +182,16 @@ struct sum {
 };
 
 static void
-sum_add(struct sum *sum, const struct surveyed_queue *sq)
+sum_add(struct sum *sum, const struct monitored_queue *sq)
 {
     sum->queues++;
-    sum->waiting += sq->facts.waiting;
-    sum->held += sq->facts.held;
-    sum->delayed += sq->facts.delayed;
-    sum->dead += sq->facts.dead;
-    sum->has_rates = sum->has_rates || trend_has_rates(&sq->trend);
-    sum->in += trend_rate(&sq->trend, FLOW_IN);
-    sum->out += trend_rate(&sq->trend, FLOW_OUT);
+    sum->waiting += sq->sample.waiting;
+    sum->in_flight += sq->sample.in_flight;
+    sum->delayed += sq->sample.delayed;
+    sum->dead += sq->sample.dead;
+    sum->has_rates = sum->has_rates || rates_has_rates(&sq->rates);
+    sum->in += rates_rate(&sq->rates, FLOW_IN);
+    sum->out += rates_rate(&sq->rates, FLOW_OUT);
 }
 
 static void
@@ -196,7 +199,7 @@ sum_subtract(struct sum *sum, const struct sum *part)
 {
     sum->queues -= part->queues;
     sum->waiting -= part->waiting;
-    sum->held -= part->held;
+    sum->in_flight -= part->in_flight;
     sum->delayed -= part->delayed;
     sum->dead -= part->dead;
     sum->in -= part->in;
@@ -207,14 +210,14 @@ static void
 put_counts(struct report *r, const struct sum *sum)
 {
     json_put_u64(&r->w, "waiting", sum->waiting);
-    json_put_u64(&r->w, "held", sum->held);
+    json_put_u64(&r->w, "held", sum->in_flight);
     json_put_u64(&r->w, "dead", sum->dead);
-    if (!r->survey->cluster.is_serving)
+    if (!r->monitor->cluster.is_serving)
         return;
     json_put_u64(&r->w, "delayed", sum->delayed);
     if (sum->has_rates) {
-        trend_put_rate(&r->w, "in", sum->in);
-        trend_put_rate(&r->w, "out", sum->out);
+        rates_put_rate(&r->w, "in", sum->in);
+        rates_put_rate(&r->w, "out", sum->out);
     }
 }
 
@@ -228,7 +231,7 @@ put_sum(struct report *r, const char *key, const struct sum *sum)
 }
 
 static void
-put_row(struct report *r, const struct queue *q, const struct surveyed_queue *sq)
+put_row(struct report *r, const struct queue *q, const struct monitored_queue *sq)
 {
     const struct subscription *sub = q->subscription;
     struct json_writer *w = &r->w;
@@ -238,28 +241,29 @@ put_row(struct report *r, const struct queue *q, const struct surveyed_queue *sq
         json_put_string(w, "kind", "subscription");
         json_put_string(w, "topic", sub->topic->name);
         json_put_string(w, "state", subscription_state_name(sub));
-        json_put_u64(w, "lag", sq->facts.lag);
+        json_put_u64(w, "lag", sq->sample.lag);
     } else {
         json_put_string(w, "kind",
                         subscription_of_dlq(r->state, q) != NULL ? "dlq" : "queue");
     }
     sum_add(&sum, sq);
     put_counts(r, &sum);
-    json_put_u64(w, "oldest_age_ms", sq->facts.oldest_age_ms);
+    json_put_u64(w, "oldest_age_ms", sq->sample.oldest_age_ms);
     put_severity(w, sq->problems.worst);
-    if (r->survey->cluster.is_serving) {
-        json_put_u64(w, "consumers", sq->facts.consumers);
-        json_put_u64(w, "polls", sq->facts.polls);
+    if (r->monitor->cluster.is_serving) {
+        json_put_u64(w, "consumers", sq->sample.consumers);
+        json_put_u64(w, "polls", sq->sample.polls);
     }
 }
 
 /* By severity, then by whether there are dead letters, by the wait in steps of ten seconds,
  * and by whether it is in use. Finer steps would shuffle healthy queues every second. */
 static uint64_t
-worry(const struct surveyed_queue *sq)
+worry(const struct monitored_queue *sq)
 {
-    const struct queue_facts *f = &sq->facts;
-    bool is_used = sq->trend.minutes != NULL || f->waiting + f->held + f->delayed > 0;
+    const struct queue_sample *f = &sq->sample;
+    bool is_used =
+        sq->rates.minutes != NULL || f->waiting + f->in_flight + f->delayed > 0;
     return (uint64_t)sq->problems.worst << 62 | (uint64_t)(f->dead > 0) << 61 |
            f->oldest_age_ms / 10000 << 1 | is_used;
 }
@@ -275,11 +279,11 @@ is_listed(const struct report *r, const struct queue *q)
 void
 report_queues(struct report *r, const char *match)
 {
-    struct ranking ranking = {.most = RANKING_MOST};
+    struct ranking ranking = {.max = RANKING_MAX};
     struct sum all = {0};
     struct sum listed = {0};
-    const struct surveyed_queue *sq = NULL;
-    while ((sq = survey_next(r->survey, sq)) != NULL) {
+    const struct monitored_queue *sq = NULL;
+    while ((sq = monitor_next(r->monitor, sq)) != NULL) {
         const struct queue *q = report_seen(r, sq);
         if (q == NULL || strstr(q->name, match) == NULL || !is_listed(r, q))
             continue;
@@ -292,8 +296,8 @@ report_queues(struct report *r, const char *match)
         sum_add(&listed, sq);
         json_object_begin(&r->w, NULL);
         put_row(r, state_queue(r->state, sq->number), sq);
-        if (r->survey->cluster.is_serving)
-            trend_put_history(&r->w, &sq->trend, SPARKLINE_MINUTES);
+        if (r->monitor->cluster.is_serving)
+            rates_put_history(&r->w, &sq->rates, SPARKLINE_MINUTES);
         json_object_end(&r->w);
     }
     json_array_end(&r->w);
@@ -305,13 +309,13 @@ report_queues(struct report *r, const char *match)
 /* --- One queue --- */
 
 /* A copy with the counts of this moment, so that they agree with the lists beside them. */
-static struct surveyed_queue
+static struct monitored_queue
 look_again(const struct report *r, const struct queue *q)
 {
-    const struct surveyed_queue *found = survey_find(r->survey, q);
-    struct surveyed_queue sq =
-        found != NULL ? *found : (struct surveyed_queue){.number = q->number};
-    facts_read_queue(&sq.facts, r->state, r->broker, q, r->now_ms);
+    const struct monitored_queue *found = monitor_find(r->monitor, q);
+    struct monitored_queue sq =
+        found != NULL ? *found : (struct monitored_queue){.number = q->number};
+    sample_read_queue(&sq.sample, r->state, r->broker, q, r->now_ms);
     return sq;
 }
 
@@ -319,7 +323,7 @@ static void
 put_session(struct report *r, const struct session *x)
 {
     struct json_writer *w = &r->w;
-    uint64_t held_ms = facts_held_since_ms(x);
+    uint64_t in_flight_ms = sample_in_flight_since_ms(x);
     json_object_begin(w, NULL);
     json_put_u64(w, "session", x->number);
     json_put_string(w, "protocol", x->is_link ? "amqp" : "websocket");
@@ -328,28 +332,28 @@ put_session(struct report *r, const struct session *x)
     if (x->is_saved)
         json_put_u64(w, "until_ms", session_deadline_ms(x));
     json_put_u64(w, "capacity", x->capacity);
-    json_put_u64(w, "held", x->held_count);
-    if (held_ms != 0)
-        json_put_u64(w, "longest_age_ms", facts_age_ms(held_ms, r->now_ms));
+    json_put_u64(w, "held", x->unacked_count);
+    if (in_flight_ms != 0)
+        json_put_u64(w, "longest_age_ms", sample_age_ms(in_flight_ms, r->now_ms));
     json_object_end(w);
 }
 
 /* The slowest session is always among them: a problem may name it. */
 static void
-put_holders(struct report *r, const struct queue *q, const struct queue_facts *f)
+put_consumers(struct report *r, const struct queue *q, const struct queue_sample *f)
 {
     const struct session *slowest = queue_session_by_number(q, f->slowest_session);
-    const struct tree_node *node = tree_first(&q->line);
+    const struct tree_node *node = tree_first(&q->session_order);
     struct json_writer *w = &r->w;
     json_array_begin(w, "sessions");
     for (int i = 1; node != NULL && i <= SESSIONS_LISTED; i++, node = tree_next(node)) {
-        const struct session *x = CONTAINER_OF(node, struct session, in_line);
+        const struct session *x = CONTAINER_OF(node, struct session, in_session_order);
         if (i == SESSIONS_LISTED && slowest != NULL && slowest->number > x->number)
             x = slowest;
         put_session(r, x);
     }
     json_array_end(w);
-    json_put_u64(w, "session_count", q->line.count);
+    json_put_u64(w, "session_count", q->session_order.count);
     json_object_begin(w, "leases");
     json_put_u64(w, "count", q->counts.leased);
     if (q->counts.leased > 0)
@@ -360,12 +364,12 @@ put_holders(struct report *r, const struct queue *q, const struct queue_facts *f
 void
 report_queue(struct report *r, const struct queue *q)
 {
-    const struct surveyed_queue sq = look_again(r, q);
+    const struct monitored_queue sq = look_again(r, q);
     struct groups groups;
     put_row(r, q, &sq);
-    trend_put_history(&r->w, &sq.trend, TREND_MINUTES);
+    rates_put_history(&r->w, &sq.rates, RATES_MINUTES);
     report_problems(r, q, NULL);
-    put_holders(r, q, &sq.facts);
+    put_consumers(r, q, &sq.sample);
     if (!r->reads_cb(r->ctx, q))
         return;
     groups_by_key(q, GROUPED_MESSAGES, &groups);
@@ -405,7 +409,7 @@ put_subscriptions(struct report *r, const struct topic *t)
             CONTAINER_OF(node, struct subscription, in_topic);
         if (listed++ == SUBSCRIPTIONS_LISTED)
             break;
-        const struct surveyed_queue sq = look_again(r, sub->queue);
+        const struct monitored_queue sq = look_again(r, sub->queue);
         json_object_begin(&r->w, NULL);
         put_row(r, sub->queue, &sq);
         json_put_string(&r->w, "kinds", sub->fields.filter.kinds);
@@ -419,10 +423,10 @@ put_subscriptions(struct report *r, const struct topic *t)
 void
 report_topic(struct report *r, const struct queue *q)
 {
-    const struct surveyed_queue *sq = survey_find(r->survey, q);
+    const struct monitored_queue *sq = monitor_find(r->monitor, q);
     json_put_string(&r->w, "topic", q->name);
-    if (sq != NULL && trend_has_rates(&sq->trend))
-        trend_put_rate(&r->w, "in", trend_rate(&sq->trend, FLOW_IN));
+    if (sq != NULL && rates_has_rates(&sq->rates))
+        rates_put_rate(&r->w, "in", rates_rate(&sq->rates, FLOW_IN));
     json_put_u64(&r->w, "archive_days", q->settings[SETTING_ARCHIVE_DAYS]);
     if (q->settings[SETTING_ARCHIVE_MAX_BYTES] != 0)
         json_put_u64(&r->w, "archive_since_ms", q->topic->since_ms);

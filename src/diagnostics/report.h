@@ -7,7 +7,7 @@
 
 struct report {
     struct json_writer w;
-    const struct survey *survey;
+    const struct monitor *monitor;
     const struct state *state;
     const struct broker *broker;
     uint64_t now_ms;
@@ -20,7 +20,7 @@ struct report {
 
 /* The queue of sq, if it is still there and the caller may see it; else NULL. */
 const struct queue *report_seen(const struct report *r,
-                                const struct surveyed_queue *sq);
+                                const struct monitored_queue *sq);
 
 /* The worst problems. only: those of this queue; NULL: all. text: gets the same for a
  * terminal; or NULL. */

@@ -10,7 +10,7 @@ first(const struct tree *ids, const struct uuid *after)
 }
 
 struct walk
-walk_living(const struct queue *q, const struct uuid *after)
+walk_live(const struct queue *q, const struct uuid *after)
 {
     return (struct walk){.next = {first(&q->messages, after)}};
 }

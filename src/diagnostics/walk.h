@@ -12,7 +12,7 @@ struct walk {
 };
 
 /* The oldest first. after: the id before the first; NULL: all. */
-struct walk walk_living(const struct queue *q, const struct uuid *after);
+struct walk walk_live(const struct queue *q, const struct uuid *after);
 struct walk
 walk_dead(const struct state *s, const struct queue *q, const struct uuid *after);
 /* The newest first. */

@@ -6,54 +6,55 @@
 
 #include <string.h>
 
-struct lent_entry {
+struct body_ref_entry {
     struct list_node in_entries;
     struct blob *blob; /* a reference */
     size_t count;
-    struct loan loans[]; /* by offset; origin 0: it was used */
+    struct body_ref body_refs[]; /* by offset; origin 0: it was used */
 };
 
 /* A frame that gets its holes. */
 struct cutting {
-    struct loans *l;
+    struct body_refs *l;
     uint16_t origin;
     uint64_t count;
     uint64_t between_bytes; /* since the last hole */
 };
 
 void
-loans_init(struct loans *l)
+body_refs_init(struct body_refs *l)
 {
-    *l = (struct loans){.holes.size = 0};
+    *l = (struct body_refs){.holes.size = 0};
     list_init(&l->entries);
 }
 
 void
-loans_fini(struct loans *l)
+body_refs_fini(struct body_refs *l)
 {
-    loans_end(l, NULL);
+    body_refs_end(l, NULL);
     bytes_fini(&l->holes);
-    bytes_fini(&l->pieces);
-    bytes_fini(&l->head);
+    bytes_fini(&l->chunks);
+    bytes_fini(&l->header);
 }
 
 void
-loans_add(struct loans *l, const struct batch *batch)
+body_refs_add(struct body_refs *l, const struct batch *batch)
 {
-    if (batch->loans.size == 0)
+    if (batch->body_refs.size == 0)
         return;
-    struct lent_entry *e = mem_alloc(sizeof *e + batch->loans.size);
-    *e = (struct lent_entry){.blob = blob_get(batch->entry),
-                             .count = batch->loans.size / sizeof *e->loans};
-    memcpy(e->loans, batch->loans.data, batch->loans.size);
+    struct body_ref_entry *e = mem_alloc(sizeof *e + batch->body_refs.size);
+    *e = (struct body_ref_entry){.blob = blob_get(batch->entry),
+                                 .count = batch->body_refs.size / sizeof *e->body_refs};
+    memcpy(e->body_refs, batch->body_refs.data, batch->body_refs.size);
     list_push_back(&l->entries, &e->in_entries);
 }
 
 void
-loans_end(struct loans *l, const struct blob *entry)
+body_refs_end(struct body_refs *l, const struct blob *entry)
 {
     LIST_FOREACH_SAFE (node, &l->entries) {
-        struct lent_entry *e = CONTAINER_OF(node, struct lent_entry, in_entries);
+        struct body_ref_entry *e =
+            CONTAINER_OF(node, struct body_ref_entry, in_entries);
         if (entry != NULL && e->blob != entry)
             return;
         list_remove(node);
@@ -65,12 +66,12 @@ loans_end(struct loans *l, const struct blob *entry)
 /* --- Sending --- */
 
 /* From the newest on: that is the one that is sent, unless the peer lags. */
-static struct lent_entry *
-find_entry(struct loans *l, const struct rlog_entry *entry)
+static struct body_ref_entry *
+find_entry(struct body_refs *l, const struct rlog_entry *entry)
 {
     for (struct list_node *n = l->entries.head.prev; n != &l->entries.head;
          n = n->prev) {
-        struct lent_entry *e = CONTAINER_OF(n, struct lent_entry, in_entries);
+        struct body_ref_entry *e = CONTAINER_OF(n, struct body_ref_entry, in_entries);
         if (e->blob == entry->blob && entry->offset == 0)
             return e;
     }
@@ -78,49 +79,51 @@ find_entry(struct loans *l, const struct rlog_entry *entry)
 }
 
 static void
-add_piece(struct cutting *c, const struct rlog_entry *entry, uint32_t from, uint32_t to)
+add_chunk(struct cutting *c, const struct rlog_entry *entry, uint32_t from, uint32_t to)
 {
-    const struct rlog_entry piece = {
+    const struct rlog_entry chunk = {
         .blob = entry->blob, .offset = entry->offset + from, .size = to - from};
-    bytes_put(&c->l->pieces, &piece, sizeof piece);
-    c->between_bytes += piece.size;
+    bytes_put(&c->l->chunks, &chunk, sizeof chunk);
+    c->between_bytes += chunk.size;
 }
 
 static void
 cut_entry(struct cutting *c, const struct rlog_entry *entry)
 {
-    struct lent_entry *e = find_entry(c->l, entry);
+    struct body_ref_entry *e = find_entry(c->l, entry);
     uint32_t at = 0;
     for (size_t i = 0; e != NULL && i < e->count; i++) {
-        struct loan *loan = &e->loans[i];
-        if (loan->origin != c->origin)
+        struct body_ref *body_ref = &e->body_refs[i];
+        if (body_ref->origin != c->origin)
             continue;
-        add_piece(c, entry, at, loan->offset);
-        const uint64_t fields[] = {c->between_bytes, loan->size_bytes, loan->conn,
-                                   loan->number, loan->part};
+        add_chunk(c, entry, at, body_ref->offset);
+        const uint64_t fields[] = {c->between_bytes, body_ref->size_bytes,
+                                   body_ref->conn, body_ref->number,
+                                   body_ref->message_index};
         for (size_t k = 0; k < sizeof fields / sizeof *fields; k++)
             bytes_put_varint(&c->l->holes, fields[k]);
-        at = loan->offset + loan->size_bytes;
+        at = body_ref->offset + body_ref->size_bytes;
         c->between_bytes = 0;
         c->count++;
-        loan->origin = 0;
+        body_ref->origin = 0;
     }
-    add_piece(c, entry, at, entry->size);
+    add_chunk(c, entry, at, entry->size);
 }
 
 void
-loans_send(struct loans *l,
-           const struct hub *h,
-           const struct gateway_sender *sender,
-           uint64_t peer,
-           const struct rlog_frame *frame)
+body_refs_send(struct body_refs *l,
+               const struct leader_side *h,
+               const struct gateway_sender *sender,
+               uint64_t peer,
+               const struct rlog_frame *frame)
 {
-    struct cutting c = {.l = l, .between_bytes = frame->head.size};
-    uint64_t size_bytes = frame->head.size;
+    struct cutting c = {.l = l, .between_bytes = frame->header.size};
+    uint64_t size_bytes = frame->header.size;
     uint64_t gateway = 0;
     bytes_clear(&l->holes);
-    bytes_clear(&l->pieces);
-    if (!list_is_empty(&l->entries) && hub_origin(h, peer, &c.origin, &gateway)) {
+    bytes_clear(&l->chunks);
+    if (!list_is_empty(&l->entries) &&
+        gateway_leader_origin(h, peer, &c.origin, &gateway)) {
         for (uint32_t i = 0; i < frame->count; i++) {
             cut_entry(&c, &frame->entries[i]);
             size_bytes += frame->entries[i].size;
@@ -130,18 +133,18 @@ loans_send(struct loans *l,
         sender->send_cb(sender->ctx, peer, frame);
         return;
     }
-    bytes_clear(&l->head);
-    bytes_put_varint(&l->head, gateway);
-    bytes_put_varint(&l->head, frame->kind);
-    bytes_put_varint(&l->head, size_bytes);
-    bytes_put_varint(&l->head, c.count);
-    bytes_put(&l->head, l->holes.data, l->holes.size);
-    bytes_put_slice(&l->head, frame->head);
+    bytes_clear(&l->header);
+    bytes_put_varint(&l->header, gateway);
+    bytes_put_varint(&l->header, frame->kind);
+    bytes_put_varint(&l->header, size_bytes);
+    bytes_put_varint(&l->header, c.count);
+    bytes_put(&l->header, l->holes.data, l->holes.size);
+    bytes_put_slice(&l->header, frame->header);
     const struct rlog_frame cut = {
-        .kind = GATEWAY_LOAN_FRAME,
-        .head = {l->head.data, l->head.size},
-        .entries = (const struct rlog_entry *)(void *)l->pieces.data,
-        .count = (uint32_t)(l->pieces.size / sizeof(struct rlog_entry)),
+        .kind = GATEWAY_BODY_REF_FRAME,
+        .header = {l->header.data, l->header.size},
+        .entries = (const struct rlog_entry *)(void *)l->chunks.data,
+        .count = (uint32_t)(l->chunks.size / sizeof(struct rlog_entry)),
     };
     sender->send_cb(sender->ctx, peer, &cut);
 }
@@ -177,10 +180,10 @@ fill(struct gateway *g, struct reader holes, uint64_t count, struct blob *frame)
 }
 
 enum status
-loans_fill(struct gateway *g,
-           struct slice frame,
-           uint8_t *ret_kind,
-           struct blob **ret_frame)
+body_refs_fill(struct gateway *g,
+               struct slice frame,
+               uint8_t *ret_kind,
+               struct blob **ret_frame)
 {
     struct reader r = reader_of(frame);
     uint64_t gateway = read_varint(&r);
@@ -192,13 +195,13 @@ loans_fill(struct gateway *g,
         return ST_INVALID;
     if (gateway != gateway_id(g))
         return ST_NOTFOUND;
-    struct blob *whole = blob_new(size_bytes);
-    enum status st = fill(g, r, count, whole);
+    struct blob *complete = blob_new(size_bytes);
+    enum status st = fill(g, r, count, complete);
     if (st != ST_OK) {
-        blob_put(whole);
+        blob_put(complete);
         return st;
     }
     *ret_kind = (uint8_t)kind;
-    *ret_frame = whole;
+    *ret_frame = complete;
     return ST_OK;
 }

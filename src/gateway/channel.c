@@ -6,8 +6,9 @@
 #include <assert.h>
 #include <string.h>
 
-#define PART_BYTES   (4 * LIMIT_CHANNEL_FRAME_BYTES) /* a longer frame goes in parts */
-#define BODIES_BEATS 5 /* a node that could not wait for its log will not for a while */
+#define PART_BYTES (4 * LIMIT_CHANNEL_FRAME_BYTES) /* a longer frame goes in parts */
+#define BODIES_HEARTBEATS                                                              \
+    5 /* a node that could not wait for its log will not for a while */
 /* When so many frames are not taken, the way is slow, and a small frame more would only wait on
  * it: its items wait here instead, for company. Each frame is a turn and an entry for the leader. */
 #define SMALL_FRAMES 8
@@ -17,14 +18,14 @@ void
 channel_init(struct channel *ch,
              const struct gateway_sender *sender,
              uint64_t peer,
-             uint64_t beat_ms)
+             uint64_t heartbeat_ms)
 {
     *ch = (struct channel){
-        .sender = sender, .peer = peer, .beat_ms = beat_ms, .is_due = true};
+        .sender = sender, .peer = peer, .heartbeat_ms = heartbeat_ms, .is_due = true};
     ch->frame.is_secret = ch->parts.is_secret = true;
-    list_init(&ch->parcels);
+    list_init(&ch->rpcs);
     list_init(&ch->arrivals);
-    ch->unsent = &ch->parcels.head;
+    ch->unsent = &ch->rpcs.head;
 }
 
 static void
@@ -69,7 +70,7 @@ void
 channel_fini(struct channel *ch)
 {
     while (ch->acked < ch->put)
-        parcel_free(channel_pop(ch));
+        rpc_free(channel_pop(ch));
     drop_arrivals(ch);
     forget_last_body(ch);
     bytes_fini(&ch->frame);
@@ -78,17 +79,17 @@ channel_fini(struct channel *ch)
 /* --- Sending --- */
 
 void
-channel_put(struct channel *ch, struct parcel *parcel)
+channel_put(struct channel *ch, struct rpc_msg *rpc)
 {
-    list_push_back(&ch->parcels, &parcel->in_queue);
+    list_push_back(&ch->rpcs, &rpc->in_queue);
     if (ch->sent == ch->put++)
-        ch->unsent = &parcel->in_queue;
+        ch->unsent = &rpc->in_queue;
 }
 
-struct parcel *
+struct rpc_msg *
 channel_pop(struct channel *ch)
 {
-    struct list_node *node = list_first(&ch->parcels);
+    struct list_node *node = list_first(&ch->rpcs);
     if (node == NULL)
         return NULL;
     if (ch->sent == ch->acked++) {
@@ -96,7 +97,7 @@ channel_pop(struct channel *ch)
         ch->unsent = node->next;
     }
     list_remove(node);
-    return CONTAINER_OF(node, struct parcel, in_queue);
+    return CONTAINER_OF(node, struct rpc_msg, in_queue);
 }
 
 static void
@@ -106,9 +107,9 @@ note_taken(struct channel *ch, uint64_t taken)
     if (taken > ch->sent) /* by frames of the round before */
         forget_last_body(ch);
     while (ch->acked < taken)
-        parcel_free(channel_pop(ch));
+        rpc_free(channel_pop(ch));
     for (; done < ch->mark_count && ch->marks[done].end <= ch->acked; done++)
-        ch->flying_bytes -= ch->marks[done].size_bytes;
+        ch->in_flight_bytes -= ch->marks[done].size_bytes;
     ch->mark_count -= done;
     memmove(ch->marks, ch->marks + done, ch->mark_count * sizeof *ch->marks);
 }
@@ -117,10 +118,10 @@ static void
 go_back(struct channel *ch, uint64_t from)
 {
     ch->round++;
-    ch->unsent = ch->parcels.head.next;
+    ch->unsent = ch->rpcs.head.next;
     for (ch->sent = ch->acked; ch->sent < from; ch->sent++)
         ch->unsent = ch->unsent->next;
-    ch->mark_count = ch->flying_bytes = 0;
+    ch->mark_count = ch->in_flight_bytes = 0;
     forget_last_body(ch);
     ch->is_due = true;
 }
@@ -132,25 +133,25 @@ add_mark(struct channel *ch, size_t size_bytes)
         ch->marks[ch->mark_count++].size_bytes = 0;
     ch->marks[ch->mark_count - 1].end = ch->sent;
     ch->marks[ch->mark_count - 1].size_bytes += size_bytes;
-    ch->flying_bytes += size_bytes;
+    ch->in_flight_bytes += size_bytes;
 }
 
 static bool
 may_send(const struct channel *ch)
 {
-    uint64_t least = ch->mark_count < SMALL_FRAMES ? 1 : SMALL_ITEMS;
-    return ch->put - ch->sent >= least && ch->flying_bytes < LIMIT_CHANNEL_BYTES;
+    uint64_t min = ch->mark_count < SMALL_FRAMES ? 1 : SMALL_ITEMS;
+    return ch->put - ch->sent >= min && ch->in_flight_bytes < LIMIT_CHANNEL_BYTES;
 }
 
 static void
 write_items(struct channel *ch, bool is_up)
 {
-    uint64_t last_conn = ITEM_NO_CLIENT;
+    uint64_t last_conn = ENCODED_NO_CLIENT;
     for (; ch->sent < ch->put && ch->frame.size < LIMIT_CHANNEL_FRAME_BYTES;
          ch->sent++) {
-        struct parcel *parcel = CONTAINER_OF(ch->unsent, struct parcel, in_queue);
-        item_put_client(&ch->frame, &last_conn, parcel->conn);
-        (is_up ? item_put_up : item_put_down)(&ch->writer, parcel);
+        struct rpc_msg *rpc = CONTAINER_OF(ch->unsent, struct rpc_msg, in_queue);
+        encode_client(&ch->frame, &last_conn, rpc->conn);
+        (is_up ? encode_request : encode_response)(&ch->writer, rpc);
         ch->unsent = ch->unsent->next;
     }
     if (ch->sent > ch->sent_max)
@@ -159,15 +160,15 @@ write_items(struct channel *ch, bool is_up)
 }
 
 static void
-send_parts(struct channel *ch, struct gateway_head *head)
+send_parts(struct channel *ch, struct gateway_header *header)
 {
     struct bytes part = {.is_secret = true};
-    for (; head->offset < head->total_bytes; head->offset += PART_BYTES) {
-        size_t left = head->total_bytes - head->offset;
+    for (; header->offset < header->total_bytes; header->offset += PART_BYTES) {
+        size_t left = header->total_bytes - header->offset;
         bytes_clear(&part);
-        bytes_put(&part, ch->frame.data + head->offset,
+        bytes_put(&part, ch->frame.data + header->offset,
                   left < PART_BYTES ? left : PART_BYTES);
-        gateway_frame_send(ch->sender, ch->peer, head, &part);
+        gateway_frame_send(ch->sender, ch->peer, header, &part);
     }
     bytes_fini(&part);
     release(&ch->frame);
@@ -176,44 +177,44 @@ send_parts(struct channel *ch, struct gateway_head *head)
 /* While items wait, spoken is not true yet. An earlier one is, once all that was put then is
  * sent: so a gateway forgets receipts even if the sender never catches up. */
 static uint64_t
-spoken_so_far(struct channel *ch, uint64_t spoken)
+delivered_so_far(struct channel *ch, uint64_t delivered_index)
 {
-    uint64_t earlier = ch->late_spoken;
+    uint64_t earlier = ch->late_delivered_index;
     if (ch->sent < ch->late_put)
         return 0;
-    ch->late_spoken = spoken;
+    ch->late_delivered_index = delivered_index;
     ch->late_put = ch->put;
     return earlier;
 }
 
 static void
-send_frame(struct channel *ch, struct gateway_head head)
+send_frame(struct channel *ch, struct gateway_header header)
 {
-    head.clock_ms = ch->sent_ms;
-    head.echo_ms = ch->peer_clock_ms;
-    head.round = ch->round;
-    head.first = ch->sent;
+    header.clock_ms = ch->sent_ms;
+    header.echo_ms = ch->peer_clock_ms;
+    header.round = ch->round;
+    header.first = ch->sent;
     if (may_send(ch))
-        write_items(ch, head.type == GATEWAY_UP);
-    head.count = ch->sent - head.first;
-    head.total_bytes = ch->frame.size;
-    head.taken = ch->taken;
-    head.again = ch->again;
-    head.again_from = ch->again != 0 ? ch->received : 0;
-    head.wants_bodies = ch->wants_bodies;
+        write_items(ch, header.type == GATEWAY_UP);
+    header.count = ch->sent - header.first;
+    header.total_bytes = ch->frame.size;
+    header.taken = ch->taken;
+    header.again = ch->again;
+    header.again_from = ch->again != 0 ? ch->received : 0;
+    header.wants_bodies = ch->wants_bodies;
     if (ch->sent < ch->put)
-        head.spoken = spoken_so_far(ch, head.spoken);
+        header.delivered_index = delivered_so_far(ch, header.delivered_index);
     if (ch->frame.size > PART_BYTES) {
-        send_parts(ch, &head);
+        send_parts(ch, &header);
         return;
     }
-    gateway_frame_send(ch->sender, ch->peer, &head, &ch->frame);
+    gateway_frame_send(ch->sender, ch->peer, &header, &ch->frame);
     explicit_bzero(ch->frame.data, ch->frame.size);
     bytes_clear(&ch->frame);
 }
 
 void
-channel_flush(struct channel *ch, const struct gateway_head *head, uint64_t now_ms)
+channel_flush(struct channel *ch, const struct gateway_header *header, uint64_t now_ms)
 {
     if (now_ms < channel_deadline(ch))
         return;
@@ -221,16 +222,16 @@ channel_flush(struct channel *ch, const struct gateway_head *head, uint64_t now_
     ch->writer.out = &ch->frame;
     ch->writer.names_bodies = now_ms >= ch->bodies_until_ms;
     do
-        send_frame(ch, *head);
+        send_frame(ch, *header);
     while (may_send(ch));
     ch->is_due = false;
-    ch->untold_bytes = ch->untold_frames = 0;
+    ch->unreported_bytes = ch->unreported_frames = 0;
 }
 
 uint64_t
 channel_deadline(const struct channel *ch)
 {
-    return ch->is_due || may_send(ch) ? 0 : ch->sent_ms + ch->beat_ms;
+    return ch->is_due || may_send(ch) ? 0 : ch->sent_ms + ch->heartbeat_ms;
 }
 
 struct list_node *
@@ -246,18 +247,18 @@ channel_first_unsent(struct channel *ch)
 
 void
 channel_record_heartbeat(struct channel *ch,
-                         const struct gateway_head *head,
+                         const struct gateway_header *header,
                          uint64_t now_ms)
 {
-    uint64_t echo_ms = head->echo_ms < now_ms ? head->echo_ms : now_ms;
-    if (head->clock_ms > ch->peer_clock_ms)
-        ch->peer_clock_ms = head->clock_ms;
+    uint64_t echo_ms = header->echo_ms < now_ms ? header->echo_ms : now_ms;
+    if (header->clock_ms > ch->peer_clock_ms)
+        ch->peer_clock_ms = header->clock_ms;
     if (echo_ms > ch->confirmed_ms)
         ch->confirmed_ms = echo_ms;
 }
 
 static void
-ask_again(struct channel *ch, uint64_t round)
+request_resend(struct channel *ch, uint64_t round)
 {
     if (round < ch->again)
         return;
@@ -267,114 +268,115 @@ ask_again(struct channel *ch, uint64_t round)
 
 static void
 accept_frame(struct channel *ch,
-             const struct gateway_head *head,
+             const struct gateway_header *header,
              struct blob *blob,
              struct slice items)
 {
     struct arrival_frame *a = mem_alloc(sizeof *a);
     *a = (struct arrival_frame){
-        .blob = blob, .reader = item_reader_of(items), .head = *head};
+        .blob = blob, .reader = encoded_reader_of(items), .header = *header};
     list_push_back(&ch->arrivals, &a->in_arrivals);
-    ch->received += head->count;
+    ch->received += header->count;
     ch->again = 0;
     ch->wants_bodies = false;
     release(&ch->parts);
 }
 
 static void
-take_part(struct channel *ch, const struct gateway_head *head, struct slice part)
+take_part(struct channel *ch, const struct gateway_header *header, struct slice part)
 {
-    if (head->offset == 0) {
+    if (header->offset == 0) {
         release(&ch->parts);
-        ch->parts_round = head->round;
+        ch->parts_round = header->round;
     }
-    if (head->round != ch->parts_round || head->offset != ch->parts.size) {
-        ask_again(ch, head->round);
+    if (header->round != ch->parts_round || header->offset != ch->parts.size) {
+        request_resend(ch, header->round);
         return;
     }
     bytes_put_slice(&ch->parts, part);
-    if (ch->parts.size < head->total_bytes)
+    if (ch->parts.size < header->total_bytes)
         return;
-    struct blob *whole = blob_copy(slice_of(ch->parts.data, ch->parts.size));
-    accept_frame(ch, head, whole, blob_slice(whole));
+    struct blob *complete = blob_copy(slice_of(ch->parts.data, ch->parts.size));
+    accept_frame(ch, header, complete, blob_slice(complete));
 }
 
 /* It has no items, and nothing before it is missing. */
 static void
-take_beat(struct channel *ch, const struct gateway_head *head)
+take_heartbeat(struct channel *ch, const struct gateway_header *header)
 {
-    uint64_t *spoken = list_is_empty(&ch->arrivals)
-                           ? &ch->spoken
-                           : &arrival_of(ch->arrivals.head.prev)->head.spoken;
-    if (head->spoken > *spoken)
-        *spoken = head->spoken;
+    uint64_t *delivered_index =
+        list_is_empty(&ch->arrivals)
+            ? &ch->delivered_index
+            : &arrival_of(ch->arrivals.head.prev)->header.delivered_index;
+    if (header->delivered_index > *delivered_index)
+        *delivered_index = header->delivered_index;
 }
 
 enum status
 channel_receive(struct channel *ch,
-                const struct gateway_head *head,
+                const struct gateway_header *header,
                 struct blob *frame,
                 uint64_t now_ms)
 {
-    struct slice payload = head->payload;
-    if (head->taken > ch->put || head->again_from > ch->put ||
-        head->offset + payload.size > head->total_bytes)
+    struct slice payload = header->payload;
+    if (header->taken > ch->put || header->again_from > ch->put ||
+        header->offset + payload.size > header->total_bytes)
         return ST_INVALID;
-    channel_record_heartbeat(ch, head, now_ms);
-    note_taken(ch, head->taken);
-    if (head->again == ch->round + 1) {
-        go_back(ch, head->again_from);
-        if (head->wants_bodies)
-            ch->bodies_until_ms = now_ms + BODIES_BEATS * ch->beat_ms;
+    channel_record_heartbeat(ch, header, now_ms);
+    note_taken(ch, header->taken);
+    if (header->again == ch->round + 1) {
+        go_back(ch, header->again_from);
+        if (header->wants_bodies)
+            ch->bodies_until_ms = now_ms + BODIES_HEARTBEATS * ch->heartbeat_ms;
     }
-    if (head->first != ch->received) {
-        if (head->first + head->count > ch->received)
-            ask_again(ch, head->round);
-    } else if (head->count == 0) {
-        take_beat(ch, head);
-    } else if (payload.size < head->total_bytes) {
-        take_part(ch, head, payload);
+    if (header->first != ch->received) {
+        if (header->first + header->count > ch->received)
+            request_resend(ch, header->round);
+    } else if (header->count == 0) {
+        take_heartbeat(ch, header);
+    } else if (payload.size < header->total_bytes) {
+        take_part(ch, header, payload);
     } else {
-        accept_frame(ch, head, blob_get(frame), payload);
+        accept_frame(ch, header, blob_get(frame), payload);
     }
     return ST_OK;
 }
 
 enum status
 channel_peek(struct channel *ch,
-             struct item *ret_item,
-             const struct gateway_head **ret_head)
+             struct encoded_msg *ret_item,
+             const struct gateway_header **ret_header)
 {
     const struct arrival_frame *a = arrival_of(list_first(&ch->arrivals));
     if (a == NULL)
         return ST_AGAIN;
     ch->past_peek = a->reader;
-    *ret_head = &a->head;
-    return item_next(&ch->past_peek, ret_item) ? ST_OK : ST_INVALID;
+    *ret_header = &a->header;
+    return encoded_next(&ch->past_peek, ret_item) ? ST_OK : ST_INVALID;
 }
 
 void
-channel_take(struct channel *ch)
+channel_consume(struct channel *ch)
 {
     struct arrival_frame *a = arrival_of(list_first(&ch->arrivals));
     assert(a != NULL && ch->taken < ch->received);
     a->reader = ch->past_peek;
     ch->taken++;
-    if (--a->head.count > 0)
+    if (--a->header.count > 0)
         return;
-    if (a->head.spoken > ch->spoken)
-        ch->spoken = a->head.spoken;
-    ch->untold_bytes += a->head.total_bytes;
-    if (++ch->untold_frames >= SMALL_FRAMES / 2 ||
-        ch->untold_bytes >= LIMIT_CHANNEL_BYTES / 4)
+    if (a->header.delivered_index > ch->delivered_index)
+        ch->delivered_index = a->header.delivered_index;
+    ch->unreported_bytes += a->header.total_bytes;
+    if (++ch->unreported_frames >= SMALL_FRAMES / 2 ||
+        ch->unreported_bytes >= LIMIT_CHANNEL_BYTES / 4)
         ch->is_due = true;
     free_arrival(a);
 }
 
 void
-channel_ask_for_bodies(struct channel *ch)
+channel_request_bodies(struct channel *ch)
 {
-    ask_again(ch, arrival_of(ch->arrivals.head.prev)->head.round);
+    request_resend(ch, arrival_of(ch->arrivals.head.prev)->header.round);
     ch->wants_bodies = true;
     drop_arrivals(ch);
 }

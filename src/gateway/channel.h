@@ -27,20 +27,20 @@
 struct arrival_frame {
     struct list_node in_arrivals;
     struct blob *blob;
-    struct item_reader reader; /* at the next item */
-    struct gateway_head head;  /* count: those that are left */
+    struct encoded_reader reader; /* at the next item */
+    struct gateway_header header; /* count: those that are left */
 };
 
 struct channel {
     const struct gateway_sender *sender;
     uint64_t peer;
-    uint64_t beat_ms;
+    uint64_t heartbeat_ms;
     uint64_t sent_ms;
     bool is_due;            /* a frame is to leave, with items or without */
     uint64_t peer_clock_ms; /* the highest clock_ms received, which is echoed */
     uint64_t confirmed_ms;  /* when this end sent the newest frame that was echoed */
 
-    struct list parcels;      /* from acked to put, by parcel.in_queue */
+    struct list rpcs;         /* from acked to put, by parcel.in_queue */
     struct list_node *unsent; /* that of number sent, or the list's head */
     uint64_t acked, sent, put;
     uint64_t sent_max; /* items from this number on were never sent, in any round */
@@ -50,20 +50,21 @@ struct channel {
         size_t size_bytes;
     } marks[CHANNEL_MARKS]; /* of frames that are not taken, oldest first */
     size_t mark_count;
-    size_t flying_bytes;      /* their sum */
+    size_t in_flight_bytes;   /* their sum */
     uint64_t bodies_until_ms; /* until then messages go whole */
-    uint64_t late_spoken;     /* may be said when the items before late_put are sent */
+    uint64_t
+        late_delivered_index; /* may be said when the items before late_put are sent */
     uint64_t late_put;
     struct codec writer;
     struct bytes frame;
 
     struct list arrivals;
-    struct item_reader past_peek; /* after the item that channel_peek() gave */
+    struct encoded_reader past_peek; /* after the item that channel_peek() gave */
     uint64_t taken, received;
-    size_t untold_bytes; /* taken, and the sender does not know */
-    size_t untold_frames;
-    uint64_t spoken; /* of the last frame that is all taken */
-    uint64_t again;  /* these two as in struct gateway_head */
+    size_t unreported_bytes; /* taken, and the sender does not know */
+    size_t unreported_frames;
+    uint64_t delivered_index; /* of the last frame that is all taken */
+    uint64_t again;           /* these two as in struct gateway_header */
     bool wants_bodies;
     struct bytes parts; /* of a long frame, so far */
     uint64_t parts_round;
@@ -71,7 +72,7 @@ struct channel {
 
 /* Several beats fit into an election timeout, and into the time for a sign of life. */
 static inline uint64_t
-channel_beat_ms(uint64_t election_ms)
+channel_heartbeat_ms(uint64_t election_ms)
 {
     return (election_ms < LIMIT_PROBE_MS ? election_ms : LIMIT_PROBE_MS) / 5;
 }
@@ -79,16 +80,16 @@ channel_beat_ms(uint64_t election_ms)
 void channel_init(struct channel *ch,
                   const struct gateway_sender *sender,
                   uint64_t peer,
-                  uint64_t beat_ms);
+                  uint64_t heartbeat_ms);
 void channel_fini(struct channel *ch);
 
 /* Takes the parcel. */
-void channel_put(struct channel *ch, struct parcel *parcel);
+void channel_put(struct channel *ch, struct rpc_msg *rpc);
 /* For a channel whose ends are on one node: the next parcel, now the caller's; or NULL. */
-struct parcel *channel_pop(struct channel *ch);
+struct rpc_msg *channel_pop(struct channel *ch);
 /* Sends what may be sent, and what is due. head: UP or DOWN, with what is not the channel's. */
 void
-channel_flush(struct channel *ch, const struct gateway_head *head, uint64_t now_ms);
+channel_flush(struct channel *ch, const struct gateway_header *header, uint64_t now_ms);
 uint64_t channel_deadline(const struct channel *ch);
 /* Returns the oldest parcel that was never sent, or the list head of ch->parcels if there is
  * none. No later parcel in that list was sent either, and the caller may still change them. */
@@ -96,20 +97,20 @@ struct list_node *channel_first_unsent(struct channel *ch);
 
 /* Records the heartbeat of a frame from the other end. channel_receive() calls this itself. */
 void channel_record_heartbeat(struct channel *ch,
-                              const struct gateway_head *head,
+                              const struct gateway_header *header,
                               uint64_t now_ms);
 /* frame is borrowed. ST_INVALID: no channel says that. */
 enum status channel_receive(struct channel *ch,
-                            const struct gateway_head *head,
+                            const struct gateway_header *header,
                             struct blob *frame,
                             uint64_t now_ms) MUST_USE;
 /* The next item, and the head of its frame. ST_AGAIN: there is none. ST_INVALID. */
 enum status channel_peek(struct channel *ch,
-                         struct item *ret_item,
-                         const struct gateway_head **ret_head) MUST_USE;
+                         struct encoded_msg *ret_item,
+                         const struct gateway_header **ret_header) MUST_USE;
 /* That item is done with. */
-void channel_take(struct channel *ch);
+void channel_consume(struct channel *ch);
 /* That item and all after it are to come again, with the bodies of their messages. */
-void channel_ask_for_bodies(struct channel *ch);
+void channel_request_bodies(struct channel *ch);
 
 #endif

@@ -1,5 +1,5 @@
 /* Guests: each client's requests until they are answered, and where it stands. All that it
- * asks passes gateway_handle(), and all that it is told gateway_give() or answer(). */
+ * asks passes gateway_handle(), and all that it is told gateway_deliver() or answer(). */
 #include "gateway/internal.h"
 
 #include "base/mem.h"
@@ -18,202 +18,207 @@ hash_conn(uint64_t conn)
 static bool
 has_conn(const void *key, const struct map_node *node)
 {
-    return CONTAINER_OF(node, struct guest, in_map)->conn == *(const uint64_t *)key;
+    return CONTAINER_OF(node, struct gateway_client, in_map)->conn ==
+           *(const uint64_t *)key;
 }
 
-struct guest *
-guest_find(struct gateway *g, uint64_t conn)
+struct gateway_client *
+gateway_client_find(struct gateway *g, uint64_t conn)
 {
-    if (g->last_guest != NULL && g->last_guest->conn == conn)
-        return g->last_guest;
+    if (g->last_client != NULL && g->last_client->conn == conn)
+        return g->last_client;
     struct map_node *node = map_find(&g->by_conn, hash_conn(conn), &conn, has_conn);
     if (node == NULL)
         return NULL;
-    return g->last_guest = CONTAINER_OF(node, struct guest, in_map);
+    return g->last_client = CONTAINER_OF(node, struct gateway_client, in_map);
 }
 
-static struct guest *
-guest_new(struct gateway *g, uint64_t conn)
+static struct gateway_client *
+client_new(struct gateway *g, uint64_t conn)
 {
-    struct guest *guest = mem_alloc(sizeof *guest);
-    *guest = (struct guest){.conn = conn, .phase = GUEST_CALLING};
-    list_init(&guest->asked);
-    map_insert(&g->by_conn, &guest->in_map, hash_conn(conn));
-    list_push_back(&g->guests, &guest->in_guests);
+    struct gateway_client *client = mem_alloc(sizeof *client);
+    *client = (struct gateway_client){.conn = conn, .phase = GATEWAY_CLIENT_API};
+    list_init(&client->pending);
+    map_insert(&g->by_conn, &client->in_map, hash_conn(conn));
+    list_push_back(&g->clients, &client->in_clients);
     g->status.clients++;
-    return guest;
+    return client;
 }
 
 static void
-unlink_asked(struct gateway *g, struct parcel *asked)
+unlink_asked(struct gateway *g, struct rpc_msg *pending)
 {
-    list_remove(&asked->in_queue);
-    g->lent = NULL;
-    g->status.unanswered--;
+    list_remove(&pending->in_queue);
+    g->last_body_request = NULL;
+    g->status.pending_requests--;
 }
 
 void
-guest_free(struct gateway *g, struct guest *guest)
+gateway_client_free(struct gateway *g, struct gateway_client *client)
 {
-    LIST_FOREACH_SAFE (node, &guest->asked) {
-        unlink_asked(g, asked_of(node));
-        parcel_free(asked_of(node));
+    LIST_FOREACH_SAFE (node, &client->pending) {
+        unlink_asked(g, pending_of(node));
+        rpc_free(pending_of(node));
     }
-    map_remove(&g->by_conn, &guest->in_map);
-    list_remove(&guest->in_guests);
-    g->last_guest = NULL;
+    map_remove(&g->by_conn, &client->in_map);
+    list_remove(&client->in_clients);
+    g->last_client = NULL;
     g->status.clients--;
-    g->left_bytes -= guest->left_bytes;
-    mem_free_secret(guest->key);
-    mem_free(guest->sent);
-    mem_free(guest);
+    g->orphaned_bytes -= client->orphaned_bytes;
+    mem_free_secret(client->key);
+    mem_free(client->sent);
+    mem_free(client);
 }
 
 /* The whole connection, also of a link: its door counts on answers that will not come. */
 static void
 close_connection(struct gateway *g, uint64_t conn)
 {
-    struct parcel *parcel = mem_alloc(sizeof *parcel);
-    *parcel = (struct parcel){.conn = parcel_connection(conn), .kind = PARCEL_CLOSE};
-    mail_chain_add(&g->out, &parcel->mail);
+    struct rpc_msg *rpc = mem_alloc(sizeof *rpc);
+    *rpc = (struct rpc_msg){.conn = rpc_connection(conn), .kind = RPC_CLOSE};
+    mail_list_add(&g->out, &rpc->mail);
     g->status.closed_total++;
 }
 
 void
-guest_cut(struct gateway *g, struct guest *guest)
+gateway_client_disconnect(struct gateway *g, struct gateway_client *client)
 {
-    if (!guest->is_closed || !list_is_empty(&guest->asked))
-        close_connection(g, guest->conn);
-    guest_free(g, guest);
+    if (!client->is_closed || !list_is_empty(&client->pending))
+        close_connection(g, client->conn);
+    gateway_client_free(g, client);
 }
 
 /* --- What it asks --- */
 
 void
-guest_ask(struct gateway *g, struct guest *guest, struct parcel *asked)
+gateway_client_forward(struct gateway *g,
+                       struct gateway_client *client,
+                       struct rpc_msg *pending)
 {
-    if (asked->kind != PARCEL_CALL)
-        CONTAINER_OF(asked, struct request, parcel)->back =
-            asked->number - asked_of(guest->asked.head.next)->number;
-    channel_put(&g->channel, parcel_copy(asked));
+    if (pending->kind != RPC_API_REQUEST)
+        CONTAINER_OF(pending, struct request, rpc)->back =
+            pending->seq - pending_of(client->pending.head.next)->seq;
+    channel_put(&g->channel, rpc_copy(pending));
 }
 
 static const struct blob *
-body_of(const struct parcel *asked, uint8_t part)
+body_of(const struct rpc_msg *pending, uint8_t part)
 {
-    const struct request *r = (const struct request *)(const void *)asked;
-    const struct call *call = (const struct call *)(const void *)asked;
-    if (asked->kind == PARCEL_CALL)
-        return call->send != NULL && part < call->entries
-                   ? call->send[part].publish.body
+    const struct request *r = (const struct request *)(const void *)pending;
+    const struct api_request *api_request =
+        (const struct api_request *)(const void *)pending;
+    if (pending->kind == RPC_API_REQUEST)
+        return api_request->send != NULL && part < api_request->entries
+                   ? api_request->send[part].publish.body
                    : NULL;
-    if (asked->kind == PARCEL_LOGIN)
+    if (pending->kind == RPC_LOGIN)
         return r->login->publish.body;
-    if (asked->kind == PARCEL_ADMIN)
+    if (pending->kind == RPC_ADMIN)
         return r->admin->publish.body;
-    return asked->kind == PARCEL_PUBLISH ? r->publish.body : NULL;
+    return pending->kind == RPC_PUBLISH ? r->publish.body : NULL;
 }
 
 /* About: with its copy in the channel, and the reply that will wait at the leader. */
 static size_t
-memory_of(const struct parcel *asked)
+memory_of(const struct rpc_msg *pending)
 {
-    size_t size_bytes = 2 * (asked->kind == PARCEL_PUBLISH ? sizeof(struct request)
-                                                           : sizeof(struct call));
-    if (asked->kind != PARCEL_CALL)
-        size_bytes += CONTAINER_OF(asked, const struct request, parcel)->expected_bytes;
-    uint8_t parts = asked->kind == PARCEL_CALL ? CALL_ENTRIES : 1;
-    for (uint8_t part = 0; part < parts && body_of(asked, part) != NULL; part++)
-        size_bytes += body_of(asked, part)->size;
+    size_t size_bytes = 2 * (pending->kind == RPC_PUBLISH ? sizeof(struct request)
+                                                          : sizeof(struct api_request));
+    if (pending->kind != RPC_API_REQUEST)
+        size_bytes += CONTAINER_OF(pending, const struct request, rpc)->expected_bytes;
+    uint8_t parts = pending->kind == RPC_API_REQUEST ? API_ENTRIES : 1;
+    for (uint8_t part = 0; part < parts && body_of(pending, part) != NULL; part++)
+        size_bytes += body_of(pending, part)->size;
     return size_bytes;
 }
 
 /* No network thread counts it any more, and it may be long on its way. */
 static void
-note_left(struct gateway *g, struct guest *guest)
+note_left(struct gateway *g, struct gateway_client *client)
 {
-    LIST_FOREACH (node, &guest->asked)
-        guest->left_bytes += memory_of(asked_of(node));
-    g->left_bytes += guest->left_bytes;
+    LIST_FOREACH (node, &client->pending)
+        client->orphaned_bytes += memory_of(pending_of(node));
+    g->orphaned_bytes += client->orphaned_bytes;
 }
 
 static void
-note_signal(struct guest *guest, const struct signal *signal)
+note_signal(struct gateway_client *client, const struct signal *signal)
 {
-    guest->standing.frames_sent = signal->frames_sent;
-    guest->standing.bytes_sent = signal->bytes_sent;
-    guest->is_closed = signal->parcel.kind == PARCEL_CLOSED;
+    client->reattach_state.frames_sent = signal->frames_sent;
+    client->reattach_state.bytes_sent = signal->bytes_sent;
+    client->is_closed = signal->rpc.kind == RPC_CLOSED;
 }
 
 void
-gateway_handle(struct gateway *g, struct parcel *parcel)
+gateway_handle(struct gateway *g, struct rpc_msg *rpc)
 {
-    if (call_is_release(parcel)) { /* it has no client and gets no reply */
-        channel_put(&g->channel, parcel);
+    if (api_is_release(rpc)) { /* it has no client and gets no reply */
+        channel_put(&g->channel, rpc);
         return;
     }
-    struct guest *guest = guest_find(g, parcel->conn);
+    struct gateway_client *client = gateway_client_find(g, rpc->conn);
     bool is_first =
-        guest == NULL && (parcel->kind == PARCEL_LOGIN || parcel->kind == PARCEL_CALL);
+        client == NULL && (rpc->kind == RPC_LOGIN || rpc->kind == RPC_API_REQUEST);
     /* The number of an AMQP link has come round before its end was heard of. */
-    bool is_reused = guest != NULL && guest->is_closed && parcel->kind == PARCEL_LOGIN;
+    bool is_reused = client != NULL && client->is_closed && rpc->kind == RPC_LOGIN;
     if ((is_first && g->has_given_up) || is_reused)
-        close_connection(g, parcel->conn);
+        close_connection(g, rpc->conn);
     else if (is_first)
-        guest = guest_new(g, parcel->conn);
-    if (guest == NULL || guest->is_closed) { /* it was cut, and has not heard so yet */
-        parcel_free(parcel);
+        client = client_new(g, rpc->conn);
+    if (client == NULL ||
+        client->is_closed) { /* it was cut, and has not heard so yet */
+        rpc_free(rpc);
         return;
     }
-    if (!parcel_is_asked(parcel->kind)) {
-        note_signal(guest, CONTAINER_OF(parcel, struct signal, parcel));
-        if (guest->is_closed)
-            note_left(g, guest);
-        channel_put(&g->channel, parcel);
+    if (!rpc_is_request(rpc->kind)) {
+        note_signal(client, CONTAINER_OF(rpc, struct signal, rpc));
+        if (client->is_closed)
+            note_left(g, client);
+        channel_put(&g->channel, rpc);
         return;
     }
-    if (parcel->kind == PARCEL_LOGIN && guest->phase == GUEST_CALLING)
-        guest->phase = GUEST_ASKING;
-    if (parcel->kind == PARCEL_CALL)
-        CONTAINER_OF(parcel, struct call, parcel)->asked_ms = g->now_ms;
-    parcel->number = ++g->last_number;
-    list_push_back(&guest->asked, &parcel->in_queue);
-    g->status.unanswered++;
-    guest_ask(g, guest, parcel);
+    if (rpc->kind == RPC_LOGIN && client->phase == GATEWAY_CLIENT_API)
+        client->phase = GATEWAY_CLIENT_LOGGING_IN;
+    if (rpc->kind == RPC_API_REQUEST)
+        CONTAINER_OF(rpc, struct api_request, rpc)->asked_ms = g->now_ms;
+    rpc->seq = ++g->last_number;
+    list_push_back(&client->pending, &rpc->in_queue);
+    g->status.pending_requests++;
+    gateway_client_forward(g, client, rpc);
 }
 
 void
-guest_put_attach(struct gateway *g, const struct guest *guest)
+gateway_client_put_reattach(struct gateway *g, const struct gateway_client *client)
 {
-    uint32_t count = guest->sent_end - guest->sent_from;
-    struct attach *a = mem_calloc(1, sizeof *a + count * sizeof *a->sent);
-    a->parcel = (struct parcel){.conn = guest->conn, .kind = PARCEL_ATTACH};
-    a->standing = guest->standing;
-    if (guest->key != NULL)
-        a->key = *guest->key;
+    uint32_t count = client->sent_end - client->sent_from;
+    struct reattach *a = mem_calloc(1, sizeof *a + count * sizeof *a->sent);
+    a->rpc = (struct rpc_msg){.conn = client->conn, .kind = RPC_REATTACH};
+    a->state = client->reattach_state;
+    if (client->key != NULL)
+        a->key = *client->key;
     a->sent_count = count;
     if (count > 0)
-        memcpy(a->sent, guest->sent + guest->sent_from, count * sizeof *a->sent);
-    channel_put(&g->channel, &a->parcel);
+        memcpy(a->sent, client->sent + client->sent_from, count * sizeof *a->sent);
+    channel_put(&g->channel, &a->rpc);
 }
 
 void
-guest_put_closed(struct gateway *g, const struct guest *guest)
+gateway_client_put_closed(struct gateway *g, const struct gateway_client *client)
 {
     struct signal *signal = mem_alloc(sizeof *signal);
-    *signal = (struct signal){{.conn = guest->conn, .kind = PARCEL_CLOSED},
-                              guest->standing.frames_sent,
-                              guest->standing.bytes_sent};
-    channel_put(&g->channel, &signal->parcel);
+    *signal = (struct signal){{.conn = client->conn, .kind = RPC_CLOSED},
+                              client->reattach_state.frames_sent,
+                              client->reattach_state.bytes_sent};
+    channel_put(&g->channel, &signal->rpc);
 }
 
-struct parcel *
-guest_find_asked(struct guest *guest, uint32_t number)
+struct rpc_msg *
+gateway_client_find_request(struct gateway_client *client, uint32_t number)
 {
-    LIST_FOREACH (node, &guest->asked) {
-        int32_t ahead = (int32_t)(asked_of(node)->number - number);
+    LIST_FOREACH (node, &client->pending) {
+        int32_t ahead = (int32_t)(pending_of(node)->seq - number);
         if (ahead >= 0)
-            return ahead == 0 ? asked_of(node) : NULL;
+            return ahead == 0 ? pending_of(node) : NULL;
     }
     return NULL;
 }
@@ -222,53 +227,55 @@ guest_find_asked(struct guest *guest, uint32_t number)
 struct slice
 gateway_body(struct gateway *g, uint64_t conn, uint32_t number, uint8_t part)
 {
-    struct guest *guest = guest_find(g, conn);
-    struct parcel *asked = NULL;
-    if (guest == NULL)
+    struct gateway_client *client = gateway_client_find(g, conn);
+    struct rpc_msg *pending = NULL;
+    if (client == NULL)
         return slice_of(NULL, 0);
-    if (g->lent != NULL && asked_of(g->lent)->conn == conn &&
-        g->lent->next != &guest->asked.head)
-        asked = asked_of(g->lent->next);
-    if (asked == NULL || asked->number != number)
-        asked = guest_find_asked(guest, number);
-    const struct blob *body = asked == NULL ? NULL : body_of(asked, part);
-    g->lent = asked == NULL ? NULL : &asked->in_queue;
+    if (g->last_body_request != NULL &&
+        pending_of(g->last_body_request)->conn == conn &&
+        g->last_body_request->next != &client->pending.head)
+        pending = pending_of(g->last_body_request->next);
+    if (pending == NULL || pending->seq != number)
+        pending = gateway_client_find_request(client, number);
+    const struct blob *body = pending == NULL ? NULL : body_of(pending, part);
+    g->last_body_request = pending == NULL ? NULL : &pending->in_queue;
     return body == NULL ? slice_of(NULL, 0) : blob_slice(body);
 }
 
 /* --- What it holds --- */
 
 static void
-add_sent(struct guest *guest, const struct uuid *id)
+add_sent(struct gateway_client *client, const struct uuid *id)
 {
-    uint32_t count = guest->sent_end - guest->sent_from;
-    if (count == ATTACH_SENT_MOST) { /* no session holds so many */
-        guest->sent_from++;
+    uint32_t count = client->sent_end - client->sent_from;
+    if (count == REATTACH_SENT_MAX) { /* no session holds so many */
+        client->sent_from++;
         count--;
     }
-    if (guest->sent_end == guest->sent_capacity && count >= guest->sent_capacity / 2) {
-        guest->sent_capacity = 2 * guest->sent_capacity + 2;
-        guest->sent =
-            mem_realloc(guest->sent, guest->sent_capacity * sizeof *guest->sent);
-    } else if (guest->sent_end == guest->sent_capacity) {
-        memmove(guest->sent, guest->sent + guest->sent_from,
-                count * sizeof *guest->sent);
-        guest->sent_from = 0;
-        guest->sent_end = count;
+    if (client->sent_end == client->sent_capacity &&
+        count >= client->sent_capacity / 2) {
+        client->sent_capacity = 2 * client->sent_capacity + 2;
+        client->sent =
+            mem_realloc(client->sent, client->sent_capacity * sizeof *client->sent);
+    } else if (client->sent_end == client->sent_capacity) {
+        memmove(client->sent, client->sent + client->sent_from,
+                count * sizeof *client->sent);
+        client->sent_from = 0;
+        client->sent_end = count;
     }
-    guest->sent[guest->sent_end++] =
-        (struct sent_message){*id, guest->standing.delivered};
+    client->sent[client->sent_end++] =
+        (struct sent_message){*id, client->reattach_state.delivered};
 }
 
 static void
-remove_sent(struct guest *guest, const struct uuid *id)
+remove_sent(struct gateway_client *client, const struct uuid *id)
 {
-    struct sent_message *first = guest->sent + guest->sent_from;
-    for (uint32_t i = 0; i < guest->sent_end - guest->sent_from; i++) {
+    struct sent_message *first = client->sent + client->sent_from;
+    for (uint32_t i = 0; i < client->sent_end - client->sent_from; i++) {
         if (memcmp(&first[i].id, id, sizeof *id) != 0)
             continue;
         memmove(first + 1, first, i * sizeof *first);
-        guest->sent_from++;
+        client->sent_from++;
         return;
     }
 }
@@ -276,29 +283,31 @@ remove_sent(struct guest *guest, const struct uuid *id)
 /* --- What it is told --- */
 
 static void
-note_login(struct guest *guest,
+note_login(struct gateway_client *client,
            const struct login_fields *login,
            const struct request *answer)
 {
-    struct standing *s = &guest->standing;
-    guest->phase = answer->reply.code == 0 ? GUEST_OPEN : GUEST_ENDED;
-    s->ticket = answer->login->ticket;
+    struct reattach_state *s = &client->reattach_state;
+    client->phase =
+        answer->reply.code == 0 ? GATEWAY_CLIENT_OPEN : GATEWAY_CLIENT_ENDED;
+    s->login_token = answer->login->login_token;
     s->role = login->role;
     s->type = login->type;
     s->is_link = login->link.name_size > 0;
-    s->is_taking = login->link.is_taking;
+    s->is_presettled = login->link.is_presettled;
     s->session = answer->reply.id;
-    if (guest->phase == GUEST_OPEN && !s->is_link && s->ticket.login_mark == 0 &&
+    if (client->phase == GATEWAY_CLIENT_OPEN && !s->is_link &&
+        s->login_token.login_fingerprint == 0 &&
         login->username_size <= ACCESS_ID_BYTES &&
         login->password_size <= ACCESS_SECRET_BYTES) {
-        guest->key = mem_calloc(1, sizeof *guest->key);
-        memcpy(guest->key->id, login->username, login->username_size);
-        memcpy(guest->key->secret, login->password, login->password_size);
+        client->key = mem_calloc(1, sizeof *client->key);
+        memcpy(client->key->id, login->username, login->username_size);
+        memcpy(client->key->secret, login->password, login->password_size);
     }
 }
 
 static void
-note_admin(struct standing *s,
+note_admin(struct reattach_state *s,
            const struct admin_fields *admin,
            const struct reply *reply)
 {
@@ -306,7 +315,7 @@ note_admin(struct standing *s,
         return;
     if (admin->command == ADMIN_GETLIVESTATS && reply->code == 0)
         s->push_secs = admin->subscribe_secs;
-    if (admin->command == ADMIN_NOTICES &&
+    if (admin->command == ADMIN_NOTIFICATIONS &&
         (reply->code == 0 || reply->code == FAILURE_LISTENERS)) {
         s->is_listening = reply->code == 0 && reply->number > 0;
         s->last_event = s->is_listening ? reply->number - 1 : 0;
@@ -314,90 +323,93 @@ note_admin(struct standing *s,
 }
 
 static void
-note_reply(struct guest *guest, struct request *asked, const struct request *answer)
+note_reply(struct gateway_client *client,
+           struct request *pending,
+           const struct request *answer)
 {
     const struct reply *reply = &answer->reply;
-    enum parcel_kind kind = asked->parcel.kind;
-    if (kind == PARCEL_SETTLE && guest->sent != NULL && reply->code == 0) {
-        remove_sent(guest, &asked->settle.id);
-    } else if (kind == PARCEL_CAPACITY && guest->standing.is_link && reply->code == 0) {
-        guest->standing.credit = asked->credit;
-    } else if (kind == PARCEL_ADMIN) {
-        note_admin(&guest->standing, asked->admin, reply);
-    } else if (kind == PARCEL_LOGIN && guest->phase == GUEST_ASKING) {
-        note_login(guest, asked->login, answer);
-        explicit_bzero(asked->login->password, sizeof asked->login->password);
+    enum rpc_kind kind = pending->rpc.kind;
+    if (kind == RPC_SETTLE && client->sent != NULL && reply->code == 0) {
+        remove_sent(client, &pending->settle.id);
+    } else if (kind == RPC_CAPACITY && client->reattach_state.is_link &&
+               reply->code == 0) {
+        client->reattach_state.credit = pending->credit;
+    } else if (kind == RPC_ADMIN) {
+        note_admin(&client->reattach_state, pending->admin, reply);
+    } else if (kind == RPC_LOGIN && client->phase == GATEWAY_CLIENT_LOGGING_IN) {
+        note_login(client, pending->login, answer);
+        explicit_bzero(pending->login->password, sizeof pending->login->password);
     }
     if (reply->after != AFTER_NOTHING)
-        guest->phase = GUEST_ENDED;
+        client->phase = GATEWAY_CLIENT_ENDED;
 }
 
 /* answered: the parcel that was kept, or the copy that this node's own broker had. */
 static void
-answer(struct gateway *g,
-       struct guest *guest,
-       struct parcel *asked,
-       struct parcel *answered)
+reply(struct gateway *g,
+      struct gateway_client *client,
+      struct rpc_msg *pending,
+      struct rpc_msg *replied)
 {
-    if (asked->kind != PARCEL_CALL)
-        note_reply(guest, (struct request *)(void *)asked,
-                   (struct request *)(void *)answered);
-    unlink_asked(g, asked);
-    if (asked != answered)
-        parcel_free(asked);
-    mail_chain_add(&g->out, &answered->mail);
-    if (guest->phase == GUEST_CALLING && !guest->is_closed &&
-        list_is_empty(&guest->asked))
-        guest_free(g, guest);
+    if (pending->kind != RPC_API_REQUEST)
+        note_reply(client, (struct request *)(void *)pending,
+                   (struct request *)(void *)replied);
+    unlink_asked(g, pending);
+    if (pending != replied)
+        rpc_free(pending);
+    mail_list_add(&g->out, &replied->mail);
+    if (client->phase == GATEWAY_CLIENT_API && !client->is_closed &&
+        list_is_empty(&client->pending))
+        gateway_client_free(g, client);
 }
 
 static void
-note_news(struct guest *guest, const struct parcel *parcel)
+note_push(struct gateway_client *client, const struct rpc_msg *rpc)
 {
-    struct standing *s = &guest->standing;
-    const void *whole = parcel;
-    if (parcel->kind == PARCEL_DELIVERY) {
-        const struct delivery *d = whole;
+    struct reattach_state *s = &client->reattach_state;
+    const void *complete = rpc;
+    if (rpc->kind == RPC_DELIVERY) {
+        const struct delivery *d = complete;
         s->delivered++;
         s->charged_bytes += d->charge_bytes;
-        if (d->has_id && !d->is_taken)
-            add_sent(guest, &d->id);
-    } else if (parcel->kind == PARCEL_NOTICE && guest->sent != NULL) {
-        remove_sent(guest, &((const struct notice *)whole)->id);
-    } else if (parcel->kind == PARCEL_DRAINED) {
+        if (d->has_id && !d->is_presettled)
+            add_sent(client, &d->id);
+    } else if (rpc->kind == RPC_REVOCATION && client->sent != NULL) {
+        remove_sent(client, &((const struct revocation *)complete)->id);
+    } else if (rpc->kind == RPC_DRAINED) {
         s->credit = (struct credit_fields){0, 0};
-    } else if (parcel->kind == PARCEL_PUSH &&
-               ((const struct push *)whole)->event.size > 0) {
-        s->last_event = ((const struct push *)whole)->event_number;
-    } else if (parcel->kind == PARCEL_CLOSE) {
-        guest->phase = GUEST_ENDED;
+    } else if (rpc->kind == RPC_PUSH &&
+               ((const struct push *)complete)->event.size > 0) {
+        s->last_event = ((const struct push *)complete)->event_number;
+    } else if (rpc->kind == RPC_CLOSE) {
+        client->phase = GATEWAY_CLIENT_ENDED;
     }
 }
 
 void
-gateway_give(struct gateway *g, struct parcel *parcel)
+gateway_deliver(struct gateway *g, struct rpc_msg *rpc)
 {
-    struct guest *guest = guest_find(g, parcel->conn);
-    if (guest != NULL && parcel_is_asked(parcel->kind)) {
-        struct parcel *asked = guest_find_asked(guest, parcel->number);
-        if (asked != NULL) {
-            answer(g, guest, asked, parcel);
+    struct gateway_client *client = gateway_client_find(g, rpc->conn);
+    if (client != NULL && rpc_is_request(rpc->kind)) {
+        struct rpc_msg *pending = gateway_client_find_request(client, rpc->seq);
+        if (pending != NULL) {
+            reply(g, client, pending, rpc);
             return;
         }
-    } else if (guest != NULL && parcel->kind == PARCEL_CLOSED) {
-        guest_free(g, guest);
-    } else if (guest != NULL) {
-        note_news(guest, parcel);
-        mail_chain_add(&g->out, &parcel->mail);
+    } else if (client != NULL && rpc->kind == RPC_CLOSED) {
+        gateway_client_free(g, client);
+    } else if (client != NULL) {
+        note_push(client, rpc);
+        mail_list_add(&g->out, &rpc->mail);
         return;
     }
-    parcel_free(parcel);
+    rpc_free(rpc);
 }
 
 /* --- The same as items --- */
 
 struct codec_message
-guest_find_message_cb(void *ctx, const struct uuid *id)
+gateway_find_message_cb(void *ctx, const struct uuid *id)
 {
     const struct gateway *g = ctx;
     const struct message *m = g->queue == NULL ? NULL : queue_message(g->queue, id);
@@ -408,79 +420,79 @@ guest_find_message_cb(void *ctx, const struct uuid *id)
 
 /* The log may have a delivery for a link that has not been told of its login yet. */
 static const struct queue *
-queue_of(const struct gateway *g, const struct guest *guest)
+queue_of(const struct gateway *g, const struct gateway_client *client)
 {
-    struct list_node *first = list_first(&guest->asked);
-    if (guest->phase != GUEST_ASKING || first == NULL ||
-        asked_of(first)->kind != PARCEL_LOGIN)
-        return state_queue(g->state, guest->standing.ticket.queue);
+    struct list_node *first = list_first(&client->pending);
+    if (client->phase != GATEWAY_CLIENT_LOGGING_IN || first == NULL ||
+        pending_of(first)->kind != RPC_LOGIN)
+        return state_queue(g->state, client->reattach_state.login_token.queue);
     const struct link_fields *link =
-        &CONTAINER_OF(asked_of(first), struct request, parcel)->login->link;
+        &CONTAINER_OF(pending_of(first), struct request, rpc)->login->link;
     return state_queue_by_name(g->state, slice_of(link->name, link->name_size));
 }
 
 enum status
-guest_read_news(struct gateway *g,
-                const struct guest *guest,
-                const struct item *item,
-                struct parcel **ret_parcel)
+gateway_client_decode_push(struct gateway *g,
+                           const struct gateway_client *client,
+                           const struct encoded_msg *item,
+                           struct rpc_msg **ret_rpc)
 {
     g->queue =
-        guest != NULL && item->kind == PARCEL_DELIVERY ? queue_of(g, guest) : NULL;
-    return item_get_news(&g->reader, item, ret_parcel);
+        client != NULL && item->kind == RPC_DELIVERY ? queue_of(g, client) : NULL;
+    return decode_push(&g->reader, item, ret_rpc);
 }
 
 /* Removes messages from a logged RECEIVE reply if their leases have ended. The old leader may have
  * released them because it never sent this reply, and another consumer may have them now. */
 static void
-drop_ended_leases(const struct queue *q, struct call *call)
+drop_ended_leases(const struct queue *q, struct api_request *api_request)
 {
     uint32_t count = 0;
-    if (call->verb != CALL_RECEIVE)
+    if (api_request->operation != API_RECEIVE)
         return;
-    for (uint32_t i = 0; i < call->message_count; i++) {
-        const struct call_handle *handle = &call->messages[i].handle;
+    for (uint32_t i = 0; i < api_request->message_count; i++) {
+        const struct api_receipt_handle *handle = &api_request->messages[i].handle;
         const struct message *m = q == NULL ? NULL : queue_message(q, &handle->id);
-        bool is_leased =
-            m != NULL && m->place == PLACE_LEASED && m->given.lease == handle->lease;
+        bool is_leased = m != NULL && m->state == MESSAGE_LEASED &&
+                         m->delivery.lease == handle->lease;
         if (is_leased || handle->lease == 0) /* a browsed message has no lease */
-            call->messages[count++] = call->messages[i];
+            api_request->messages[count++] = api_request->messages[i];
         else
-            blob_put(call->messages[i].body);
+            blob_put(api_request->messages[i].body);
     }
-    call->message_count = count;
+    api_request->message_count = count;
 }
 
 enum status
-guest_take_item(struct gateway *g,
-                struct guest *guest,
-                const struct item *item,
-                bool is_final)
+gateway_client_deliver(struct gateway *g,
+                       struct gateway_client *client,
+                       const struct encoded_msg *item,
+                       bool is_final)
 {
-    if (!parcel_is_asked(item->kind)) {
-        struct parcel *parcel = NULL;
-        enum status st = guest_read_news(g, guest, item, &parcel);
+    if (!rpc_is_request(item->kind)) {
+        struct rpc_msg *rpc = NULL;
+        enum status st = gateway_client_decode_push(g, client, item, &rpc);
         if (st == ST_OK)
-            gateway_give(g, parcel);
+            gateway_deliver(g, rpc);
         return st;
     }
-    struct parcel *asked =
-        guest == NULL ? NULL : guest_find_asked(guest, item_number(item));
-    if (asked == NULL)
+    struct rpc_msg *pending =
+        client == NULL ? NULL : gateway_client_find_request(client, encoded_seq(item));
+    if (pending == NULL)
         return ST_OK;
-    struct call *call = (struct call *)(void *)asked;
-    if (asked->kind == PARCEL_CALL)
-        g->queue =
-            state_queue_by_name(g->state, slice_of(call->queue, call->queue_size));
+    struct api_request *api_request = (struct api_request *)(void *)pending;
+    if (pending->kind == RPC_API_REQUEST)
+        g->queue = state_queue_by_name(
+            g->state, slice_of(api_request->queue, api_request->queue_size));
     else
         g->queue = NULL;
-    enum status st = item_get_answer(&g->reader, item, asked);
+    enum status st = decode_reply(&g->reader, item, pending);
     if (st == ST_INVALID || (st == ST_AGAIN && !is_final)) {
-        parcel_clear_answer(asked); /* the next leader may be sent a copy of it */
+        rpc_clear_reply(pending); /* the next leader may be sent a copy of it */
         return st;
     }
-    if (is_final && asked->kind == PARCEL_CALL)
-        drop_ended_leases(g->queue, call);
-    answer(g, guest, asked, asked);
+    if (is_final && pending->kind == RPC_API_REQUEST)
+        drop_ended_leases(g->queue, api_request);
+    reply(g, client, pending, pending);
     return ST_OK;
 }

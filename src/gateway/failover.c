@@ -11,104 +11,110 @@
 #include <string.h>
 
 /* One record. */
-struct receipt {
-    struct list_node in_receipts;
+struct logged_reply {
+    struct list_node in_logged_replies;
     uint64_t index;
-    struct parcel
+    struct rpc_msg
         *taken; /* its one item, a delivery, read while the message was there */
     size_t size_bytes;
     uint8_t items[];
 };
 
 static void
-keep(struct gateway *g, uint64_t index, const struct record_receipts *record)
+keep(struct gateway *g, uint64_t index, const struct record_logged_replies *record)
 {
-    if (record->gateway != g->options.id || index <= g->spoken ||
+    if (record->gateway != g->options.id || index <= g->delivered_index ||
         g->status.clients == 0)
         return;
-    struct receipt *r = mem_alloc(sizeof *r + record->items.size);
-    *r = (struct receipt){.index = index, .size_bytes = record->items.size};
+    struct logged_reply *r = mem_alloc(sizeof *r + record->items.size);
+    *r = (struct logged_reply){.index = index, .size_bytes = record->items.size};
     memcpy(r->items, record->items.data, record->items.size);
-    list_push_back(&g->receipts, &r->in_receipts);
-    struct item_reader reader = item_reader_of(record->items);
-    struct item item;
-    if (!item_next(&reader, &item) || item.kind != PARCEL_DELIVERY)
+    list_push_back(&g->logged_replies, &r->in_logged_replies);
+    struct encoded_reader reader = encoded_reader_of(record->items);
+    struct encoded_msg item;
+    if (!encoded_next(&reader, &item) || item.kind != RPC_DELIVERY)
         return;
     g->reader.is_for_log = true;
-    if (guest_read_news(g, guest_find(g, item.conn), &item, &r->taken) != ST_OK)
+    if (gateway_client_decode_push(g, gateway_client_find(g, item.conn), &item,
+                                   &r->taken) != ST_OK)
         r->taken = NULL;
     g->reader.is_for_log = false;
 }
 
 void
-receipts_keep_cb(void *ctx, const struct record_receipts *receipts)
+gateway_save_replies_cb(void *ctx, const struct record_logged_replies *logged_replies)
 {
     struct gateway *g = ctx;
-    keep(g, g->state->applied + 1, receipts);
+    keep(g, g->state->applied + 1, logged_replies);
 }
 
 void
 gateway_read_entry(struct gateway *g, uint64_t index, struct slice entry)
 {
     struct entry_reader reader;
-    struct record_receipts receipts;
+    struct record_logged_replies logged_replies;
     if (g->status.clients == 0 || entry_open(&reader, entry) != ST_OK)
         return;
-    while (entry_next_receipts(&reader, &receipts))
-        keep(g, index, &receipts);
+    while (entry_next_logged_replies(&reader, &logged_replies))
+        keep(g, index, &logged_replies);
 }
 
 /* Deliveries and their receipts are in the same order. */
 void
-gateway_keep_unsaid(struct gateway *g, struct delivery *d)
+gateway_save_unsent(struct gateway *g, struct delivery *d)
 {
-    LIST_FOREACH (node, &g->receipts) {
-        struct receipt *r = CONTAINER_OF(node, struct receipt, in_receipts);
-        struct item_reader reader = item_reader_of(slice_of(r->items, r->size_bytes));
-        struct item item;
-        if (!d->is_taken || d->fields.durability == 0)
+    LIST_FOREACH (node, &g->logged_replies) {
+        struct logged_reply *r =
+            CONTAINER_OF(node, struct logged_reply, in_logged_replies);
+        struct encoded_reader reader =
+            encoded_reader_of(slice_of(r->items, r->size_bytes));
+        struct encoded_msg item;
+        if (!d->is_presettled || d->fields.durability == 0)
             break; /* it has none */
-        if (r->taken == NULL && item_next(&reader, &item) &&
-            item.kind == PARCEL_DELIVERY && item.conn == d->parcel.conn) {
-            r->taken = &d->parcel;
+        if (r->taken == NULL && encoded_next(&reader, &item) &&
+            item.kind == RPC_DELIVERY && item.conn == d->rpc.conn) {
+            r->taken = &d->rpc;
             return;
         }
     }
-    parcel_free(&d->parcel);
+    rpc_free(&d->rpc);
 }
 
 void
-receipts_forget(struct gateway *g, uint64_t index)
+gateway_forget_replies(struct gateway *g, uint64_t index)
 {
-    LIST_FOREACH_SAFE (node, &g->receipts) {
-        struct receipt *r = CONTAINER_OF(node, struct receipt, in_receipts);
+    LIST_FOREACH_SAFE (node, &g->logged_replies) {
+        struct logged_reply *r =
+            CONTAINER_OF(node, struct logged_reply, in_logged_replies);
         if (r->index > index)
             return;
         list_remove(node);
-        parcel_free(r->taken);
+        rpc_free(r->taken);
         mem_free(r);
     }
 }
 
 void
-gateway_spoken(struct gateway *g, uint64_t index)
+gateway_set_delivered_index(struct gateway *g, uint64_t index)
 {
-    if (index <= g->spoken)
+    if (index <= g->delivered_index)
         return;
-    g->spoken = index;
-    receipts_forget(g, index);
+    g->delivered_index = index;
+    gateway_forget_replies(g, index);
 }
 
 /* --- The answers that the log has --- */
 
 /* False: the message is gone, and its client may not have it. */
 static bool
-give_taken(struct gateway *g, const struct guest *guest, struct receipt *r)
+give_taken(struct gateway *g,
+           const struct gateway_client *client,
+           struct logged_reply *r)
 {
     if (r->taken == NULL)
         return false;
-    if ((int32_t)(r->taken->number - (uint32_t)guest->standing.delivered) > 0) {
-        gateway_give(g, r->taken);
+    if ((int32_t)(r->taken->seq - (uint32_t)client->reattach_state.delivered) > 0) {
+        gateway_deliver(g, r->taken);
         r->taken = NULL;
     }
     return true;
@@ -116,43 +122,47 @@ give_taken(struct gateway *g, const struct guest *guest, struct receipt *r)
 
 /* False: one before it has no answer, and asking that one again would change their order. */
 static bool
-give_answer(struct gateway *g, struct guest *guest, const struct item *item)
+give_reply(struct gateway *g,
+           struct gateway_client *client,
+           const struct encoded_msg *item)
 {
-    struct parcel *asked = guest_find_asked(guest, item_number(item));
-    if (asked == NULL)
+    struct rpc_msg *pending = gateway_client_find_request(client, encoded_seq(item));
+    if (pending == NULL)
         return true; /* the channel has brought it */
     g->status.recovered_total++;
-    return &asked->in_queue == list_first(&guest->asked) &&
-           guest_take_item(g, guest, item, true) == ST_OK;
+    return &pending->in_queue == list_first(&client->pending) &&
+           gateway_client_deliver(g, client, item, true) == ST_OK;
 }
 
 static void
-give_receipts(struct gateway *g)
+give_logged_replies(struct gateway *g)
 {
-    LIST_FOREACH (node, &g->receipts) {
-        struct receipt *r = CONTAINER_OF(node, struct receipt, in_receipts);
-        struct item_reader reader = item_reader_of(slice_of(r->items, r->size_bytes));
-        struct item item;
-        while (item_next(&reader, &item)) {
-            struct guest *guest = guest_find(g, item.conn);
-            if (guest != NULL &&
-                !(item.kind == PARCEL_DELIVERY ? give_taken(g, guest, r)
-                                               : give_answer(g, guest, &item)))
-                guest_cut(g, guest);
+    LIST_FOREACH (node, &g->logged_replies) {
+        struct logged_reply *r =
+            CONTAINER_OF(node, struct logged_reply, in_logged_replies);
+        struct encoded_reader reader =
+            encoded_reader_of(slice_of(r->items, r->size_bytes));
+        struct encoded_msg item;
+        while (encoded_next(&reader, &item)) {
+            struct gateway_client *client = gateway_client_find(g, item.conn);
+            if (client != NULL &&
+                !(item.kind == RPC_DELIVERY ? give_taken(g, client, r)
+                                            : give_reply(g, client, &item)))
+                gateway_client_disconnect(g, client);
         }
     }
-    receipts_forget(g, UINT64_MAX);
+    gateway_forget_replies(g, UINT64_MAX);
 }
 
 /* --- Who stays --- */
 
 /* It runs in many steps outside the broker, and no receipt says how far it came. */
 static bool
-waits_for_command(struct guest *guest)
+waits_for_command(struct gateway_client *client)
 {
-    LIST_FOREACH (node, &guest->asked)
-        if (asked_of(node)->kind == PARCEL_ADMIN &&
-            request_is_remote(CONTAINER_OF(asked_of(node), struct request, parcel)))
+    LIST_FOREACH (node, &client->pending)
+        if (pending_of(node)->kind == RPC_ADMIN &&
+            request_is_remote(CONTAINER_OF(pending_of(node), struct request, rpc)))
             return true;
     return false;
 }
@@ -160,12 +170,13 @@ waits_for_command(struct guest *guest)
 static void
 cut_unknown(struct gateway *g)
 {
-    bool is_blind = g->blind_index > g->spoken;
-    LIST_FOREACH_SAFE (node, &g->guests) {
-        struct guest *guest = guest_of(node);
-        bool may_miss = !list_is_empty(&guest->asked) || guest->standing.is_taking;
-        if ((is_blind && may_miss) || waits_for_command(guest))
-            guest_cut(g, guest);
+    bool is_blind = g->blind_index > g->delivered_index;
+    LIST_FOREACH_SAFE (node, &g->clients) {
+        struct gateway_client *client = gateway_client_of(node);
+        bool may_miss =
+            !list_is_empty(&client->pending) || client->reattach_state.is_presettled;
+        if ((is_blind && may_miss) || waits_for_command(client))
+            gateway_client_disconnect(g, client);
     }
     g->blind_index = 0;
 }
@@ -174,66 +185,69 @@ cut_unknown(struct gateway *g)
 static void
 attach_all(struct gateway *g)
 {
-    LIST_FOREACH (node, &g->guests) {
-        const struct guest *guest = guest_of(node);
-        if (guest->phase == GUEST_OPEN)
-            guest_put_attach(g, guest);
-        if (guest->is_closed && list_is_empty(&guest->asked))
-            guest_put_closed(g, guest);
-        g->status.attached_total += guest->phase == GUEST_OPEN;
+    LIST_FOREACH (node, &g->clients) {
+        const struct gateway_client *client = gateway_client_of(node);
+        if (client->phase == GATEWAY_CLIENT_OPEN)
+            gateway_client_put_reattach(g, client);
+        if (client->is_closed && list_is_empty(&client->pending))
+            gateway_client_put_closed(g, client);
+        g->status.reattached_total += client->phase == GATEWAY_CLIENT_OPEN;
     }
-    g->attaches = g->channel.put;
+    g->reattaches = g->channel.put;
 }
 
 /* Its client gives up a little after the time that it has asked for. */
 static void
-shorten_wait(const struct gateway *g, struct call *call)
+shorten_wait(const struct gateway *g, struct api_request *api_request)
 {
-    const struct queue *q =
-        state_queue_by_name(g->state, slice_of(call->queue, call->queue_size));
-    uint64_t waited_secs = (g->now_ms - call->asked_ms) / 1000;
-    if (q == NULL || (call->verb != CALL_RECEIVE && call->verb != CALL_PEEK))
+    const struct queue *q = state_queue_by_name(
+        g->state, slice_of(api_request->queue, api_request->queue_size));
+    uint64_t waited_secs = (g->now_ms - api_request->asked_ms) / 1000;
+    if (q == NULL ||
+        (api_request->operation != API_RECEIVE && api_request->operation != API_PEEK))
         return;
-    uint64_t secs = call->has_wait ? call->wait_secs : q->settings[SETTING_WAIT_SECS];
-    call->has_wait = true;
-    call->wait_secs = (uint32_t)(secs > waited_secs ? secs - waited_secs : 0);
-    call->asked_ms += 1000 * waited_secs;
+    uint64_t secs =
+        api_request->has_wait ? api_request->wait_secs : q->settings[SETTING_WAIT_SECS];
+    api_request->has_wait = true;
+    api_request->wait_secs = (uint32_t)(secs > waited_secs ? secs - waited_secs : 0);
+    api_request->asked_ms += 1000 * waited_secs;
 }
 
 static void
-ask_all_again(struct gateway *g)
+retry_all(struct gateway *g)
 {
-    LIST_FOREACH (in_guests, &g->guests) {
-        struct guest *guest = guest_of(in_guests);
-        LIST_FOREACH (node, &guest->asked) {
-            if (asked_of(node)->kind == PARCEL_CALL)
-                shorten_wait(g, CONTAINER_OF(asked_of(node), struct call, parcel));
-            guest_ask(g, guest, asked_of(node));
+    LIST_FOREACH (in_clients, &g->clients) {
+        struct gateway_client *client = gateway_client_of(in_clients);
+        LIST_FOREACH (node, &client->pending) {
+            if (pending_of(node)->kind == RPC_API_REQUEST)
+                shorten_wait(g,
+                             CONTAINER_OF(pending_of(node), struct api_request, rpc));
+            gateway_client_forward(g, client, pending_of(node));
         }
-        if (guest->is_closed && !list_is_empty(&guest->asked))
-            guest_put_closed(g, guest);
+        if (client->is_closed && !list_is_empty(&client->pending))
+            gateway_client_put_closed(g, client);
     }
-    g->status.repeated_total += g->status.unanswered;
+    g->status.retried_total += g->status.pending_requests;
 }
 
 void
-gateway_recover(struct gateway *g)
+gateway_failover(struct gateway *g)
 {
     const struct gateway_status before = g->status;
     char fields[200];
     cut_unknown(g);
-    give_receipts(g);
+    give_logged_replies(g);
     attach_all(g);
-    ask_all_again(g);
+    retry_all(g);
     if (before.clients == 0)
         return;
     (void)snprintf(
         fields, sizeof fields,
         "leader=%llu attached=%llu from_log=%llu retried=%llu closed=%llu",
         (unsigned long long)g->leader,
-        (unsigned long long)(g->status.attached_total - before.attached_total),
+        (unsigned long long)(g->status.reattached_total - before.reattached_total),
         (unsigned long long)(g->status.recovered_total - before.recovered_total),
-        (unsigned long long)g->status.unanswered,
+        (unsigned long long)g->status.pending_requests,
         (unsigned long long)(g->status.closed_total - before.closed_total));
     g->options.sender.event_cb(g->options.sender.ctx, "clients.reattached", fields);
 }

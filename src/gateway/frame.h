@@ -15,8 +15,8 @@
 
 #include "raft/rlog.h"
 
-#define GATEWAY_FRAME      70 /* two of the cluster's user kinds */
-#define GATEWAY_LOAN_FRAME 71 /* gateway/body_ref.h */
+#define GATEWAY_FRAME          70 /* two of the cluster's user kinds */
+#define GATEWAY_BODY_REF_FRAME 71 /* gateway/body_ref.h */
 
 #define GATEWAY_PAYLOAD_BYTES (64u << 20) /* in parts; no door makes an item so long */
 
@@ -31,11 +31,11 @@ enum gateway_frame_type {
 };
 
 /* What a type does not use is 0. */
-struct gateway_head {
+struct gateway_header {
     enum gateway_frame_type type;
     /* Which leadership it is of: state->epoch_floor_ms, which grows with each EPOCH. A frame
      * of any other than the one that a node has applied last is worth nothing there. */
-    uint64_t reign;
+    uint64_t epoch;
     uint64_t serial; /* of the channel, in that reign */
     uint64_t nonce;  /* HELLO, and the WELCOME that answers it; UP: the gateway's id */
 
@@ -55,14 +55,16 @@ struct gateway_head {
     bool wants_bodies;    /* and messages are to come whole */
 
     /* UP */
-    uint64_t attaches; /* so many items at the start are clients of the reign before */
-    uint64_t applied;  /* log index */
+    uint64_t
+        reattaches;   /* so many items at the start are clients of the reign before */
+    uint64_t applied; /* log index */
 
     /* From the hub; log indexes */
     uint64_t term;
     uint64_t commit;
-    uint64_t spoken;  /* with these items all is said that rests on entries up to it */
-    uint64_t awaited; /* of the last change of queues, logins, settings or keys */
+    uint64_t
+        delivered_index; /* with these items all is said that rests on entries up to it */
+    uint64_t awaited;    /* of the last change of queues, logins, settings or keys */
 
     struct slice payload; /* after reading; it lies in the frame */
 };
@@ -78,10 +80,10 @@ struct gateway_sender {
 /* payload: its bytes, which are appended to; NULL: there are none. */
 void gateway_frame_send(const struct gateway_sender *sender,
                         uint64_t peer,
-                        const struct gateway_head *head,
+                        const struct gateway_header *header,
                         struct bytes *payload);
 /* ST_INVALID. */
 enum status gateway_frame_read(struct slice frame,
-                               struct gateway_head *ret_head) MUST_USE;
+                               struct gateway_header *ret_header) MUST_USE;
 
 #endif

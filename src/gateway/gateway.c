@@ -24,9 +24,9 @@ static void
 open_channel(struct gateway *g)
 {
     channel_init(&g->channel, &g->options.sender, g->leader,
-                 channel_beat_ms(g->options.election_ms));
+                 channel_heartbeat_ms(g->options.election_ms));
     g->nonce++;
-    g->serial = g->attaches = g->hello_ms = g->current_ms = g->told_applied =
+    g->serial = g->reattaches = g->hello_ms = g->current_ms = g->reported_applied =
         g->lacking_ms = 0;
 }
 
@@ -45,11 +45,11 @@ gateway_new(const struct gateway_options *options, struct state *state)
     g->options = *options;
     g->nonce = options->id;
     g->has_given_up = true;
-    g->reader =
-        (struct codec){.words = &g->words, .find_cb = guest_find_message_cb, .ctx = g};
+    g->reader = (struct codec){
+        .words = &g->words, .find_cb = gateway_find_message_cb, .ctx = g};
     map_init(&g->by_conn);
-    list_init(&g->guests);
-    list_init(&g->receipts);
+    list_init(&g->clients);
+    list_init(&g->logged_replies);
     open_channel(g);
     gateway_set_state(g, state);
     return g;
@@ -60,11 +60,11 @@ gateway_free(struct gateway *g)
 {
     if (g == NULL)
         return;
-    LIST_FOREACH_SAFE (node, &g->guests)
-        guest_free(g, guest_of(node));
+    LIST_FOREACH_SAFE (node, &g->clients)
+        gateway_client_free(g, gateway_client_of(node));
     close_channel(g);
-    receipts_forget(g, UINT64_MAX);
-    parcel_chain_free(&g->out);
+    gateway_forget_replies(g, UINT64_MAX);
+    rpc_list_free(&g->out);
     map_fini(&g->by_conn);
     bytes_fini(&g->usage);
     mem_free(g);
@@ -75,8 +75,8 @@ gateway_set_state(struct gateway *g, struct state *state)
 {
     g->state = state;
     g->blind_index = state->applied;
-    state->receipts_cb = receipts_keep_cb;
-    state->receipts_ctx = g;
+    state->logged_replies_cb = gateway_save_replies_cb;
+    state->logged_replies_ctx = g;
 }
 
 uint64_t
@@ -101,9 +101,9 @@ cut_all(struct gateway *g, const char *cause)
                        (unsigned long long)g->status.clients, cause);
         g->options.sender.event_cb(g->options.sender.ctx, "clients.closed", fields);
     }
-    LIST_FOREACH_SAFE (node, &g->guests)
-        guest_cut(g, guest_of(node));
-    receipts_forget(g, UINT64_MAX);
+    LIST_FOREACH_SAFE (node, &g->clients)
+        gateway_client_disconnect(g, gateway_client_of(node));
+    gateway_forget_replies(g, UINT64_MAX);
     close_channel(g);
     open_channel(g);
 }
@@ -112,48 +112,48 @@ cut_all(struct gateway *g, const char *cause)
 
 /* A message that is named and not here has gone already, or this node's log is late. */
 static void
-lack_body(struct gateway *g, const struct gateway_head *head, uint64_t now_ms)
+lack_body(struct gateway *g, const struct gateway_header *header, uint64_t now_ms)
 {
     if (g->lacking_ms == 0)
         g->lacking_ms = now_ms;
-    if (g->state->applied < head->commit &&
+    if (g->state->applied < header->commit &&
         now_ms < g->lacking_ms + g->options.election_ms / LACKING_PART)
         return;
-    channel_ask_for_bodies(&g->channel);
+    channel_request_bodies(&g->channel);
     g->lacking_ms = 0;
 }
 
 static void
 take_items(struct gateway *g, uint64_t now_ms)
 {
-    const struct gateway_head *head = NULL;
-    struct item item;
+    const struct gateway_header *header = NULL;
+    struct encoded_msg item;
     enum status st;
-    while ((st = channel_peek(&g->channel, &item, &head)) ==
+    while ((st = channel_peek(&g->channel, &item, &header)) ==
            ST_OK) { /* bound: LIMIT_CHANNEL_BYTES */
-        st = guest_take_item(g, guest_find(g, item.conn), &item, false);
+        st = gateway_client_deliver(g, gateway_client_find(g, item.conn), &item, false);
         if (st == ST_AGAIN)
-            lack_body(g, head, now_ms);
+            lack_body(g, header, now_ms);
         if (st != ST_OK)
             break;
         g->lacking_ms = 0;
-        channel_take(&g->channel);
+        channel_consume(&g->channel);
     }
-    gateway_spoken(g, g->channel.spoken);
+    gateway_set_delivered_index(g, g->channel.delivered_index);
     if (st == ST_INVALID)
         cut_all(g, "an answer of the leader cannot be read");
 }
 
 static void
-follow_reign(struct gateway *g)
+follow_epoch(struct gateway *g)
 {
-    if (g->reign == g->state->epoch_floor_ms && g->leader == g->state->epoch_leader)
+    if (g->epoch == g->state->epoch_floor_ms && g->leader == g->state->epoch_leader)
         return;
-    g->reign = g->state->epoch_floor_ms;
+    g->epoch = g->state->epoch_floor_ms;
     g->leader = g->state->epoch_leader;
     close_channel(g);
     open_channel(g);
-    gateway_recover(g);
+    gateway_failover(g);
 }
 
 /* Its doors decide by its own keys, so a node whose log stands still must not go on for ever
@@ -165,30 +165,31 @@ is_stale(struct gateway *g, uint64_t now_ms)
         g->missed = g->awaited;
         g->missed_ms = now_ms;
     }
-    return now_ms >= g->missed_ms + g->options.election_ms + LIMIT_STAY_MS;
+    return now_ms >= g->missed_ms + g->options.election_ms + LIMIT_FAILOVER_WAIT_MS;
 }
 
 static void
 watch_service(struct gateway *g, struct gateway_view view, uint64_t now_ms)
 {
     uint64_t election_ms = g->options.election_ms;
-    bool is_answered = g->serial != 0 && view.leader == g->leader &&
-                       now_ms < g->channel.confirmed_ms + echo_timeout_ms(g);
-    g->status.is_unanswered = !view.is_leading && !is_answered;
-    if (is_answered && g->state->applied >= g->awaited)
+    bool is_replied = g->serial != 0 && view.leader == g->leader &&
+                      now_ms < g->channel.confirmed_ms + echo_timeout_ms(g);
+    g->status.is_pending = !view.is_leading && !is_replied;
+    if (is_replied && g->state->applied >= g->awaited)
         g->current_ms = now_ms;
     bool is_current =
         g->current_ms != 0 && now_ms < g->current_ms + election_ms / BEHIND_PART;
     bool is_behind = is_stale(g, now_ms);
-    g->status.takes_clients = view.is_leading || (is_answered && is_current &&
-                                                  g->left_bytes < LIMIT_LEFT_BYTES);
+    g->status.accepts_clients =
+        view.is_leading ||
+        (is_replied && is_current && g->orphaned_bytes < LIMIT_ORPHANED_BYTES);
     /* After a silence, nobody knows for how long a change has been lacking. */
     bool has_keys = g->has_given_up ? g->state->applied >= g->awaited : !is_behind;
-    if (view.is_leading || (is_answered && has_keys)) {
+    if (view.is_leading || (is_replied && has_keys)) {
         g->served_ms = now_ms;
         g->has_given_up = false;
     } else if (!g->has_given_up &&
-               (is_behind || now_ms >= g->served_ms + LIMIT_STAY_MS)) {
+               (is_behind || now_ms >= g->served_ms + LIMIT_FAILOVER_WAIT_MS)) {
         g->has_given_up = true;
         cut_all(g, is_behind ? "this node lacks a change of queues or keys"
                              : "no leader answers");
@@ -196,11 +197,11 @@ watch_service(struct gateway *g, struct gateway_view view, uint64_t now_ms)
 }
 
 void
-gateway_turn(struct gateway *g, struct gateway_view view, uint64_t now_ms)
+gateway_tick(struct gateway *g, struct gateway_view view, uint64_t now_ms)
 {
     g->now_ms = now_ms;
     take_items(g, now_ms);
-    follow_reign(g);
+    follow_epoch(g);
     watch_service(g, view, now_ms);
 }
 
@@ -230,42 +231,42 @@ hello_due_ms(const struct gateway *g)
 static void
 send_up(struct gateway *g, uint64_t now_ms)
 {
-    struct gateway_head head = {
-        .type = GATEWAY_USAGE, .reign = g->reign, .serial = g->serial};
+    struct gateway_header header = {
+        .type = GATEWAY_USAGE, .epoch = g->epoch, .serial = g->serial};
     if (g->usage.size > 0)
-        gateway_frame_send(&g->options.sender, g->leader, &head, &g->usage);
-    head.type = GATEWAY_UP;
-    head.nonce = g->options.id;
-    head.attaches = g->attaches;
-    head.applied = g->state->applied;
-    if (g->told_applied < g->awaited && head.applied >= g->awaited) {
-        g->told_applied = head.applied;
+        gateway_frame_send(&g->options.sender, g->leader, &header, &g->usage);
+    header.type = GATEWAY_UP;
+    header.nonce = g->options.id;
+    header.reattaches = g->reattaches;
+    header.applied = g->state->applied;
+    if (g->reported_applied < g->awaited && header.applied >= g->awaited) {
+        g->reported_applied = header.applied;
         g->channel.is_due = true;
     }
-    channel_flush(&g->channel, &head, now_ms);
+    channel_flush(&g->channel, &header, now_ms);
 }
 
 void
-gateway_flush(struct gateway *g, uint64_t now_ms, struct mail_chain *out)
+gateway_flush(struct gateway *g, uint64_t now_ms, struct mail_list *out)
 {
     if (g->serial != 0) {
         send_up(g, now_ms);
     } else if (wants_welcome(g) && now_ms >= hello_due_ms(g)) {
-        const struct gateway_head hello = {.type = GATEWAY_HELLO,
-                                           .reign = g->reign,
-                                           .nonce = g->nonce,
-                                           .clock_ms = now_ms};
+        const struct gateway_header hello = {.type = GATEWAY_HELLO,
+                                             .epoch = g->epoch,
+                                             .nonce = g->nonce,
+                                             .clock_ms = now_ms};
         gateway_frame_send(&g->options.sender, g->leader, &hello, NULL);
         g->hello_ms = now_ms;
     }
     bytes_clear(&g->usage);
-    parcel_chain_move(out, &g->out);
+    rpc_list_move(out, &g->out);
 }
 
 uint64_t
 gateway_deadline(const struct gateway *g)
 {
-    if (g->out.first != NULL || g->reign != g->state->epoch_floor_ms)
+    if (g->out.first != NULL || g->epoch != g->state->epoch_floor_ms)
         return 0;
     if (g->serial == 0)
         return wants_welcome(g) ? hello_due_ms(g) : UINT64_MAX;
@@ -279,27 +280,28 @@ gateway_deadline(const struct gateway *g)
 enum status
 gateway_receive(struct gateway *g,
                 uint64_t peer,
-                const struct gateway_head *head,
+                const struct gateway_header *header,
                 struct blob *frame,
                 uint64_t now_ms)
 {
-    if (peer != g->leader || head->reign != g->reign) /* W3 */
+    if (peer != g->leader || header->epoch != g->epoch) /* W3 */
         return ST_OK;
-    if (head->type == GATEWAY_WELCOME && g->serial == 0 && head->nonce == g->nonce) {
-        g->serial = head->serial;
-        g->awaited = head->awaited;
-        channel_record_heartbeat(&g->channel, head, now_ms);
+    if (header->type == GATEWAY_WELCOME && g->serial == 0 &&
+        header->nonce == g->nonce) {
+        g->serial = header->serial;
+        g->awaited = header->awaited;
+        channel_record_heartbeat(&g->channel, header, now_ms);
     }
-    if (head->serial != g->serial || g->serial == 0)
+    if (header->serial != g->serial || g->serial == 0)
         return ST_OK;
-    if (head->type == GATEWAY_GONE) {
+    if (header->type == GATEWAY_GONE) {
         cut_all(g, "the leader has given this node up");
         return ST_OK;
     }
-    if (head->awaited > g->awaited)
-        g->awaited = head->awaited;
-    return head->type == GATEWAY_DOWN
-               ? channel_receive(&g->channel, head, frame, now_ms)
+    if (header->awaited > g->awaited)
+        g->awaited = header->awaited;
+    return header->type == GATEWAY_DOWN
+               ? channel_receive(&g->channel, header, frame, now_ms)
                : ST_OK;
 }
 
@@ -313,13 +315,13 @@ gateway_peer_up(struct gateway *g, uint64_t peer)
 }
 
 bool
-gateway_has_next(const struct gateway *g, bool is_attaches_only)
+gateway_has_next(const struct gateway *g, bool is_reattaches_only)
 {
-    return g->channel.acked < (is_attaches_only ? g->attaches : g->channel.put);
+    return g->channel.acked < (is_reattaches_only ? g->reattaches : g->channel.put);
 }
 
-struct parcel *
-gateway_next(struct gateway *g, bool is_attaches_only)
+struct rpc_msg *
+gateway_next(struct gateway *g, bool is_reattaches_only)
 {
-    return gateway_has_next(g, is_attaches_only) ? channel_pop(&g->channel) : NULL;
+    return gateway_has_next(g, is_reattaches_only) ? channel_pop(&g->channel) : NULL;
 }

@@ -20,10 +20,10 @@
  *     its leader made.
  *  W3 Nothing of a reign is taken once the gateway has followed a later EPOCH.
  *  W4 A client that cannot be served so is closed, as it is when the node has had no leader
- *     for LIMIT_STAY_MS, or has lacked a change of queues or keys for longer.
+ *     for LIMIT_FAILOVER_WAIT_MS, or has lacked a change of queues or keys for longer.
  *
  * What waits here is what the network threads count as unanswered: they stop reading at their
- * budget. What ended connections have left is counted here: LIMIT_LEFT_BYTES. Pure; core
+ * budget. What ended connections have left is counted here: LIMIT_ORPHANED_BYTES. Pure; core
  * thread only. */
 #ifndef HF_GATEWAY_GATEWAY_H
 #define HF_GATEWAY_GATEWAY_H
@@ -56,20 +56,20 @@ struct gateway_view {
 
 /* At the begin of each turn, and when this node begins to lead: takes what has come, follows
  * a new EPOCH, and closes what it cannot serve. */
-void gateway_turn(struct gateway *g, struct gateway_view view, uint64_t now_ms);
+void gateway_tick(struct gateway *g, struct gateway_view view, uint64_t now_ms);
 /* A parcel of a network thread; takes it. */
-void gateway_handle(struct gateway *g, struct parcel *parcel);
+void gateway_handle(struct gateway *g, struct rpc_msg *rpc);
 /* For the leader's usage rows, when that is another node. */
 void
 gateway_add_usage(struct gateway *g, uint32_t queue, uint64_t sent, uint64_t received);
 /* At the end of each turn: frames to the hub, and parcels for the network threads. */
-void gateway_flush(struct gateway *g, uint64_t now_ms, struct mail_chain *out);
+void gateway_flush(struct gateway *g, uint64_t now_ms, struct mail_list *out);
 uint64_t gateway_deadline(const struct gateway *g);
 
 /* A WELCOME, DOWN or GONE. frame is borrowed. ST_INVALID. */
 enum status gateway_receive(struct gateway *g,
                             uint64_t peer,
-                            const struct gateway_head *head,
+                            const struct gateway_header *header,
                             struct blob *frame,
                             uint64_t now_ms) MUST_USE;
 void gateway_peer_up(struct gateway *g, uint64_t peer);
@@ -80,29 +80,29 @@ gateway_body(struct gateway *g, uint64_t conn, uint32_t number, uint8_t part);
 /* --- For the hub of the same node --- */
 
 /* The next parcel for the broker, or NULL. */
-struct parcel *gateway_next(struct gateway *g, bool is_attaches_only);
-bool gateway_has_next(const struct gateway *g, bool is_attaches_only);
+struct rpc_msg *gateway_next(struct gateway *g, bool is_reattaches_only);
+bool gateway_has_next(const struct gateway *g, bool is_reattaches_only);
 /* What the broker has for a client of this node; takes it. */
-void gateway_give(struct gateway *g, struct parcel *parcel);
+void gateway_deliver(struct gateway *g, struct rpc_msg *rpc);
 /* A committed entry of this node's own, which it does not apply a second time. */
 void gateway_read_entry(struct gateway *g, uint64_t index, struct slice entry);
 /* The reign ends, and this committed delivery was not given; takes it. If it took its message,
  * the state has not had that since it was decided, and its receipt is worth nothing without. */
-void gateway_keep_unsaid(struct gateway *g, struct delivery *d);
+void gateway_save_unsent(struct gateway *g, struct delivery *d);
 /* All is given that rests on entries up to index. */
-void gateway_spoken(struct gateway *g, uint64_t index);
+void gateway_set_delivered_index(struct gateway *g, uint64_t index);
 
 /* --- To look at --- */
 
 struct gateway_status {
-    bool takes_clients;  /* a leader answers, and the node knows its queues and keys */
-    bool is_unanswered;  /* no leader has echoed a recent heartbeat of this follower */
-    uint64_t clients;    /* logged in, or with a call under way */
-    uint64_t unanswered; /* requests and calls */
-    uint64_t attached_total;  /* clients that went on under another leader */
-    uint64_t recovered_total; /* answers that were taken from the log */
-    uint64_t repeated_total;  /* requests that were asked again */
-    uint64_t closed_total;    /* clients, by W4 */
+    bool accepts_clients; /* a leader answers, and the node knows its queues and keys */
+    bool is_pending;      /* no leader has echoed a recent heartbeat of this follower */
+    uint64_t clients;     /* logged in, or with a call under way */
+    uint64_t pending_requests; /* requests and calls */
+    uint64_t reattached_total; /* clients that went on under another leader */
+    uint64_t recovered_total;  /* answers that were taken from the log */
+    uint64_t retried_total;    /* requests that were asked again */
+    uint64_t closed_total;     /* clients, by W4 */
 };
 const struct gateway_status *gateway_status(const struct gateway *g);
 

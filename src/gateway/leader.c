@@ -10,7 +10,7 @@
 #include <stdio.h>
 
 /* Another node. */
-struct spoke {
+struct gateway_peer {
     uint64_t peer;    /* 0: this place is free */
     uint64_t lost_ms; /* when its link went down, and its process may live; else 0 */
     bool is_up;
@@ -25,7 +25,7 @@ struct spoke {
     uint64_t grace_ms; /* heartbeats before this time do not count as missed */
     bool keeps_up;     /* with changes of queues */
     uint64_t gateway;
-    uint64_t attaches;
+    uint64_t reattaches;
     uint64_t applied;
     uint64_t heard_ms;
     struct bytes
@@ -36,79 +36,79 @@ struct spoke {
 };
 
 /* What has left the broker, and how far that reaches. */
-struct saying {
+struct output_position {
     uint64_t index;
     uint64_t batch;
 };
 
-struct hub {
-    struct hub_options options;
-    struct spoke spokes[LIMIT_PEERS];
-    size_t turn;         /* the spoke whose requests are taken */
+struct leader_side {
+    struct gateway_leader_options options;
+    struct gateway_peer peers[LIMIT_PEERS];
+    size_t next_peer;    /* the spoke whose requests are taken */
     uint16_t own_origin; /* 0: no reign */
-    uint64_t reign;
+    uint64_t epoch;
     uint64_t term;
     uint64_t last_serial;
     uint64_t began_ms;
-    uint64_t turn_ms;
+    uint64_t tick_ms;
     bool is_gathering;
     bool is_awaiting;
     uint64_t config_version;
-    uint64_t awaited;       /* as in struct gateway_head */
+    uint64_t awaited;       /* as in struct gateway_header */
     uint64_t held_until_ms; /* 0: nothing is held */
-    struct mail_chain held;
-    struct saying held_to;
-    struct saying spoken;
+    struct mail_list held;
+    struct output_position held_to;
+    struct output_position delivered_index;
     uint64_t committed;
-    struct list releases; /* call_new_release() requests that wait for the broker */
+    struct list releases; /* api_new_release() requests that wait for the broker */
 };
 
 /* If the parcel is a reply with leased messages, makes it an empty reply and queues their release.
  * The parcel is borrowed, and must never have been sent. */
-void hub_revoke_reply(struct hub *h, struct parcel *parcel);
+void gateway_leader_revoke_reply(struct leader_side *h, struct rpc_msg *rpc);
 
-#define EACH_SPOKE(s, h)                                                               \
-    for (__typeof__(&(h)->spokes[0]) s = (h)->spokes; s < (h)->spokes + LIMIT_PEERS;   \
-         s++)
+#define EACH_PEER(s, h)                                                                \
+    for (__typeof__(&(h)->peers[0]) s = (h)->peers; s < (h)->peers + LIMIT_PEERS; s++)
 
 #define GATHER_PART 4 /* of the election timeout: requests wait so long for attaches */
 
-struct hub *
-hub_new(const struct hub_options *options)
+struct leader_side *
+gateway_leader_new(const struct gateway_leader_options *options)
 {
-    struct hub *h = mem_calloc(1, sizeof *h);
+    struct leader_side *h = mem_calloc(1, sizeof *h);
     h->options = *options;
     list_init(&h->releases);
     return h;
 }
 
 void
-hub_free(struct hub *h)
+gateway_leader_free(struct leader_side *h)
 {
     mem_free(h);
 }
 
-static struct spoke *
-find_spoke(struct hub *h, uint64_t peer)
+static struct gateway_peer *
+find_peer(struct leader_side *h, uint64_t peer)
 {
-    EACH_SPOKE (s, h)
-        if (s->peer == peer)
-            return s;
+    EACH_PEER(s, h)
+    if (s->peer == peer)
+        return s;
     return NULL;
 }
 
 /* Members come and go, so a place is used again. NULL: all are in use. */
-static struct spoke *
-get_spoke(struct hub *h, uint64_t peer)
+static struct gateway_peer *
+get_peer(struct leader_side *h, uint64_t peer)
 {
-    struct spoke *found = find_spoke(h, peer);
-    if (found != NULL || (found = find_spoke(h, 0)) != NULL) {
+    struct gateway_peer *found = find_peer(h, peer);
+    if (found != NULL || (found = find_peer(h, 0)) != NULL) {
         found->peer = peer;
         return found;
     }
-    EACH_SPOKE (s, h) {
+    EACH_PEER(s, h)
+    {
         if (s->origin == 0 && !s->is_awaited) {
-            *s = (struct spoke){.peer = peer, .serial = h->last_serial};
+            *s = (struct gateway_peer){.peer = peer, .serial = h->last_serial};
             return s;
         }
     }
@@ -116,40 +116,44 @@ get_spoke(struct hub *h, uint64_t peer)
 }
 
 static void
-send_bare(const struct hub *h, uint64_t peer, struct gateway_head head)
+send_bare(const struct leader_side *h, uint64_t peer, struct gateway_header header)
 {
-    head.reign = h->reign;
-    head.term = h->term;
-    head.commit = h->committed;
-    head.awaited = h->awaited;
-    gateway_frame_send(&h->options.sender, peer, &head, NULL);
+    header.epoch = h->epoch;
+    header.term = h->term;
+    header.commit = h->committed;
+    header.awaited = h->awaited;
+    gateway_frame_send(&h->options.sender, peer, &header, NULL);
 }
 
 /* --- Reigns --- */
 
 static void
-expect(struct hub *h, const struct rlog_peer_status *peer, uint64_t now_ms)
+expect(struct leader_side *h, const struct rlog_peer_status *peer, uint64_t now_ms)
 {
-    struct spoke *s = find_spoke(h, peer->id);
+    struct gateway_peer *s = find_peer(h, peer->id);
     if (s == NULL)
         return;
     s->is_near = s->is_up && peer->last_heard_ms != 0;
     s->is_awaited =
-        s->is_up || (s->lost_ms != 0 && now_ms < s->lost_ms + LIMIT_STAY_MS);
-    send_bare(h, s->peer, (struct gateway_head){.type = GATEWAY_CLAIM});
+        s->is_up || (s->lost_ms != 0 && now_ms < s->lost_ms + LIMIT_FAILOVER_WAIT_MS);
+    send_bare(h, s->peer, (struct gateway_header){.type = GATEWAY_CLAIM});
 }
 
 void
-hub_begin(struct hub *h, uint64_t reign, const struct rlog_status *log, uint64_t now_ms)
+gateway_leader_begin(struct leader_side *h,
+                     uint64_t epoch,
+                     const struct rlog_status *log,
+                     uint64_t now_ms)
 {
     struct broker *b = h->options.broker;
     h->own_origin = broker_open_origin(b, gateway_id(h->options.own));
-    h->reign = reign;
+    h->epoch = epoch;
     h->term = log->term;
-    h->began_ms = h->turn_ms = now_ms;
+    h->began_ms = h->tick_ms = now_ms;
     h->config_version = broker_config_version(b);
     h->committed = h->awaited = log->applied_index;
-    h->spoken = (struct saying){log->applied_index, broker_committed_batch(b)};
+    h->delivered_index =
+        (struct output_position){log->applied_index, broker_committed_batch(b)};
     h->is_gathering = h->is_awaiting = true;
     broker_await_gateways(b, true);
     for (uint32_t i = 0; i < log->peer_count; i++)
@@ -157,7 +161,7 @@ hub_begin(struct hub *h, uint64_t reign, const struct rlog_status *log, uint64_t
 }
 
 static void
-close_channel(struct spoke *s)
+close_channel(struct gateway_peer *s)
 {
     if (s->origin != 0)
         channel_fini(&s->channel);
@@ -167,23 +171,23 @@ close_channel(struct spoke *s)
 }
 
 void
-hub_end(struct hub *h)
+gateway_leader_end(struct leader_side *h)
 {
-    EACH_SPOKE (s, h)
-        close_channel(s);
-    broker_take_unsaid(h->options.broker, &h->held);
+    EACH_PEER(s, h)
+    close_channel(s);
+    broker_take_unsent(h->options.broker, &h->held);
     for (struct mail *mail = h->held.first, *next; mail != NULL; mail = next) {
-        struct parcel *parcel = CONTAINER_OF(mail, struct parcel, mail);
+        struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
         next = mail->next;
-        if (parcel->kind == PARCEL_DELIVERY && parcel->origin == h->own_origin)
-            gateway_keep_unsaid(h->options.own,
-                                CONTAINER_OF(parcel, struct delivery, parcel));
+        if (rpc->kind == RPC_DELIVERY && rpc->origin == h->own_origin)
+            gateway_save_unsent(h->options.own,
+                                CONTAINER_OF(rpc, struct delivery, rpc));
         else
-            parcel_free(parcel);
+            rpc_free(rpc);
     }
     for (struct list_node *node; (node = list_pop_front(&h->releases)) != NULL;)
-        parcel_free(CONTAINER_OF(node, struct parcel, in_queue));
-    h->held = (struct mail_chain){NULL, NULL};
+        rpc_free(CONTAINER_OF(node, struct rpc_msg, in_queue));
+    h->held = (struct mail_list){NULL, NULL};
     h->held_until_ms = 0;
     h->own_origin = 0;
 }
@@ -191,22 +195,25 @@ hub_end(struct hub *h)
 /* --- Peers --- */
 
 void
-hub_peer_up(struct hub *h, uint64_t peer)
+gateway_leader_peer_up(struct leader_side *h, uint64_t peer)
 {
-    struct spoke *s = get_spoke(h, peer);
+    struct gateway_peer *s = get_peer(h, peer);
     if (s == NULL)
         return;
     s->is_up = true;
     s->lost_ms = 0;
     s->channel.is_due = true; /* it shows what was lost */
     if (h->own_origin != 0)
-        send_bare(h, peer, (struct gateway_head){.type = GATEWAY_CLAIM});
+        send_bare(h, peer, (struct gateway_header){.type = GATEWAY_CLAIM});
 }
 
 void
-hub_peer_down(struct hub *h, uint64_t peer, bool was_refused, uint64_t now_ms)
+gateway_leader_peer_down(struct leader_side *h,
+                         uint64_t peer,
+                         bool was_refused,
+                         uint64_t now_ms)
 {
-    struct spoke *s = find_spoke(h, peer);
+    struct gateway_peer *s = find_peer(h, peer);
     if (s == NULL)
         return;
     s->is_up = s->is_near = false;
@@ -218,8 +225,8 @@ hub_peer_down(struct hub *h, uint64_t peer, bool was_refused, uint64_t now_ms)
 }
 
 static void
-log_peer(const struct hub *h,
-         const struct spoke *s,
+log_peer(const struct leader_side *h,
+         const struct gateway_peer *s,
          const char *event,
          const char *consequence)
 {
@@ -233,21 +240,21 @@ log_peer(const struct hub *h,
  * taken back, because a stopped node still delivers it when it continues. A delivery to a consumer
  * is numbered, and can only be taken back if the channel is closing. */
 static void
-revoke_unsent(struct hub *h, struct spoke *s, bool is_closing)
+revoke_unsent(struct leader_side *h, struct gateway_peer *s, bool is_closing)
 {
     for (struct list_node *node = channel_first_unsent(&s->channel);
-         node != &s->channel.parcels.head; node = node->next) {
-        struct parcel *parcel = CONTAINER_OF(node, struct parcel, in_queue);
-        if (parcel->kind != PARCEL_DELIVERY)
-            hub_revoke_reply(h, parcel);
+         node != &s->channel.rpcs.head; node = node->next) {
+        struct rpc_msg *rpc = CONTAINER_OF(node, struct rpc_msg, in_queue);
+        if (rpc->kind != RPC_DELIVERY)
+            gateway_leader_revoke_reply(h, rpc);
         else if (is_closing)
             broker_mark_undelivered(h->options.broker,
-                                    CONTAINER_OF(parcel, struct delivery, parcel));
+                                    CONTAINER_OF(rpc, struct delivery, rpc));
     }
 }
 
 static void
-give_up(struct hub *h, struct spoke *s)
+drop_peer(struct leader_side *h, struct gateway_peer *s)
 {
     log_peer(h, s, "gateway.lost", "its clients have ended");
     revoke_unsent(h, s, true);
@@ -256,20 +263,22 @@ give_up(struct hub *h, struct spoke *s)
 }
 
 static void
-open_channel(struct hub *h, struct spoke *s, const struct gateway_head *head)
+open_channel(struct leader_side *h,
+             struct gateway_peer *s,
+             const struct gateway_header *header)
 {
-    s->serial = head->serial;
-    s->gateway = head->nonce;
+    s->serial = header->serial;
+    s->gateway = header->nonce;
     s->origin = broker_open_origin(h->options.broker, s->gateway);
-    s->attaches = head->attaches;
+    s->reattaches = header->reattaches;
     s->applied = s->grace_ms = 0;
     s->keeps_up = false;
     channel_init(&s->channel, &h->options.sender, s->peer,
-                 channel_beat_ms(h->options.election_ms));
+                 channel_heartbeat_ms(h->options.election_ms));
 }
 
 static enum status
-take_usage(struct hub *h, struct slice payload)
+take_usage(struct leader_side *h, struct slice payload)
 {
     struct reader r = reader_of(payload);
     while (!r.bad && reader_left(&r) > 0) {
@@ -283,65 +292,68 @@ take_usage(struct hub *h, struct slice payload)
 }
 
 enum status
-hub_receive(struct hub *h,
-            uint64_t peer,
-            const struct gateway_head *head,
-            struct blob *frame,
-            uint64_t now_ms)
+gateway_leader_receive(struct leader_side *h,
+                       uint64_t peer,
+                       const struct gateway_header *header,
+                       struct blob *frame,
+                       uint64_t now_ms)
 {
-    struct spoke *s =
-        h->own_origin != 0 && head->reign == h->reign ? get_spoke(h, peer) : NULL;
-    if (s == NULL || head->serial > h->last_serial)
+    struct gateway_peer *s =
+        h->own_origin != 0 && header->epoch == h->epoch ? get_peer(h, peer) : NULL;
+    if (s == NULL || header->serial > h->last_serial)
         return ST_OK;
-    if (head->type == GATEWAY_USAGE)
-        return take_usage(h, head->payload);
-    if (head->type == GATEWAY_HELLO) {
+    if (header->type == GATEWAY_USAGE)
+        return take_usage(h, header->payload);
+    if (header->type == GATEWAY_HELLO) {
         send_bare(h, peer,
-                  (struct gateway_head){.type = GATEWAY_WELCOME,
-                                        .serial = ++h->last_serial,
-                                        .nonce = head->nonce,
-                                        .clock_ms = now_ms,
-                                        .echo_ms = head->clock_ms});
+                  (struct gateway_header){.type = GATEWAY_WELCOME,
+                                          .serial = ++h->last_serial,
+                                          .nonce = header->nonce,
+                                          .clock_ms = now_ms,
+                                          .echo_ms = header->clock_ms});
         return ST_OK;
     }
-    if (head->serial > s->serial && s->origin != 0) {
+    if (header->serial > s->serial && s->origin != 0) {
         s->is_over =
             true; /* the new one finds a gap afterwards, and so loses nothing */
         return ST_OK;
     }
-    if (head->serial > s->serial)
-        open_channel(h, s, head);
-    if (head->serial < s->serial || s->origin == 0) {
-        send_bare(h, peer,
-                  (struct gateway_head){.type = GATEWAY_GONE, .serial = head->serial});
+    if (header->serial > s->serial)
+        open_channel(h, s, header);
+    if (header->serial < s->serial || s->origin == 0) {
+        send_bare(
+            h, peer,
+            (struct gateway_header){.type = GATEWAY_GONE, .serial = header->serial});
         return ST_OK;
     }
     s->heard_ms = now_ms;
     s->doubt_ms = 0;
     bytes_clear(&s->probed); /* the node lives, and asks them itself */
-    if (head->applied > s->applied)
-        s->applied = head->applied;
+    if (header->applied > s->applied)
+        s->applied = header->applied;
     s->keeps_up = s->keeps_up || s->applied >= h->awaited;
-    return channel_receive(&s->channel, head, frame, now_ms);
+    return channel_receive(&s->channel, header, frame, now_ms);
 }
 
 /* --- A turn --- */
 
 static bool
-is_attaching(const struct spoke *s)
+is_attaching(const struct gateway_peer *s)
 {
-    return s->origin == 0 || s->channel.taken < s->attaches;
+    return s->origin == 0 || s->channel.taken < s->reattaches;
 }
 
 static bool
-is_silent(const struct spoke *s, uint64_t now_ms)
+is_silent(const struct gateway_peer *s, uint64_t now_ms)
 {
-    return now_ms >= s->heard_ms + LIMIT_STAY_MS ||
+    return now_ms >= s->heard_ms + LIMIT_FAILOVER_WAIT_MS ||
            (s->doubt_ms != 0 && now_ms >= s->doubt_ms + LIMIT_PROBE_MS);
 }
 
 static bool
-is_responsive(const struct hub *h, const struct spoke *s, uint64_t now_ms)
+is_responsive(const struct leader_side *h,
+              const struct gateway_peer *s,
+              uint64_t now_ms)
 {
     uint64_t since_ms =
         s->channel.confirmed_ms > s->grace_ms ? s->channel.confirmed_ms : s->grace_ms;
@@ -350,7 +362,7 @@ is_responsive(const struct hub *h, const struct spoke *s, uint64_t now_ms)
 
 /* Pauses deliveries to a node that has missed its heartbeats, and resumes them when it is back. */
 static void
-update_pause(struct hub *h, struct spoke *s, uint64_t now_ms)
+update_pause(struct leader_side *h, struct gateway_peer *s, uint64_t now_ms)
 {
     if (s->is_paused != is_responsive(h, s, now_ms))
         return;
@@ -366,14 +378,14 @@ update_pause(struct hub *h, struct spoke *s, uint64_t now_ms)
 
 /* They want their sessions elsewhere, and their node is silent. Its other clients may wait. */
 static void
-end_probed(struct hub *h, struct spoke *s)
+end_probed(struct leader_side *h, struct gateway_peer *s)
 {
     for (size_t at = 0; at < s->probed.size; at += sizeof(uint64_t)) {
         struct signal closed = {
-            {.conn = get_u64(s->probed.data + at), .kind = PARCEL_CLOSE}, 0, 0};
+            {.conn = get_u64(s->probed.data + at), .kind = RPC_CLOSE}, 0, 0};
         channel_put(&s->channel, mem_copy(&closed, sizeof closed));
-        closed.parcel.kind = PARCEL_CLOSED;
-        closed.parcel.origin = s->origin;
+        closed.rpc.kind = RPC_CLOSED;
+        closed.rpc.origin = s->origin;
         broker_handle(h->options.broker, mem_copy(&closed, sizeof closed));
     }
     bytes_fini(&s->probed);
@@ -381,38 +393,41 @@ end_probed(struct hub *h, struct spoke *s)
 
 /* Neither wait ends before this node's own clients are attached. */
 static void
-end_waits(struct hub *h, uint64_t now_ms)
+end_waits(struct leader_side *h, uint64_t now_ms)
 {
     bool has_near = false;
     bool has_awaited = false;
     if (gateway_has_next(h->options.own, true))
         return;
-    EACH_SPOKE (s, h) {
+    EACH_PEER(s, h)
+    {
         has_near = has_near || (s->is_near && is_attaching(s));
         has_awaited = has_awaited || (s->is_awaited && is_attaching(s));
     }
     if (!has_near || now_ms >= h->began_ms + h->options.election_ms / GATHER_PART)
         h->is_gathering = false;
-    if (h->is_awaiting && (!has_awaited || now_ms >= h->began_ms + LIMIT_STAY_MS)) {
+    if (h->is_awaiting &&
+        (!has_awaited || now_ms >= h->began_ms + LIMIT_FAILOVER_WAIT_MS)) {
         h->is_awaiting = false;
         broker_await_gateways(h->options.broker, false);
     }
 }
 
 void
-hub_turn(struct hub *h, uint64_t now_ms)
+gateway_leader_tick(struct leader_side *h, uint64_t now_ms)
 {
     /* The silence may have been this node's own. */
-    bool was_stopped = now_ms > h->turn_ms + h->options.election_ms / 2;
-    h->turn_ms = now_ms;
-    EACH_SPOKE (s, h) {
+    bool was_stopped = now_ms > h->tick_ms + h->options.election_ms / 2;
+    h->tick_ms = now_ms;
+    EACH_PEER(s, h)
+    {
         if (s->origin != 0 && was_stopped) {
             s->heard_ms = s->probed_ms = now_ms;
             s->doubt_ms = s->doubt_ms != 0 ? now_ms : 0;
             s->grace_ms = s->is_paused ? 0 : now_ms;
         }
         if (s->origin != 0 && (s->is_over || is_silent(s, now_ms)))
-            give_up(h, s);
+            drop_peer(h, s);
         if (s->origin != 0)
             update_pause(h, s, now_ms);
         if (s->probed.size > 0 && now_ms >= s->probed_ms + LIMIT_PROBE_MS)
@@ -423,67 +438,68 @@ hub_turn(struct hub *h, uint64_t now_ms)
 }
 
 static void
-hand_in(struct hub *h, uint16_t origin, struct parcel *parcel)
+forward_to_broker(struct leader_side *h, uint16_t origin, struct rpc_msg *rpc)
 {
-    parcel->origin = origin;
-    if (parcel->kind == PARCEL_ATTACH)
-        broker_attach(h->options.broker, CONTAINER_OF(parcel, struct attach, parcel));
+    rpc->origin = origin;
+    if (rpc->kind == RPC_REATTACH)
+        broker_reattach(h->options.broker, CONTAINER_OF(rpc, struct reattach, rpc));
     else
-        broker_handle(h->options.broker, parcel);
+        broker_handle(h->options.broker, rpc);
 }
 
 bool
-hub_take_own(struct hub *h)
+gateway_leader_forward_local(struct leader_side *h)
 {
-    struct parcel *parcel = gateway_next(h->options.own, h->is_gathering);
-    if (parcel != NULL)
-        hand_in(h, h->own_origin, parcel);
-    return parcel != NULL;
+    struct rpc_msg *rpc = gateway_next(h->options.own, h->is_gathering);
+    if (rpc != NULL)
+        forward_to_broker(h, h->own_origin, rpc);
+    return rpc != NULL;
 }
 
 static bool
-has_request(const struct hub *h, const struct spoke *s)
+has_request(const struct leader_side *h, const struct gateway_peer *s)
 {
     return s->origin != 0 && !s->is_over && s->channel.taken < s->channel.received &&
            (!h->is_gathering || is_attaching(s));
 }
 
 bool
-hub_take_other(struct hub *h)
+gateway_leader_forward_remote(struct leader_side *h)
 {
     struct list_node *release = list_pop_front(&h->releases);
     if (release != NULL) {
         broker_handle(h->options.broker,
-                      CONTAINER_OF(release, struct parcel, in_queue));
+                      CONTAINER_OF(release, struct rpc_msg, in_queue));
         return true;
     }
-    for (size_t i = 0; !has_request(h, &h->spokes[h->turn]); i++) {
+    for (size_t i = 0; !has_request(h, &h->peers[h->next_peer]); i++) {
         if (i == LIMIT_PEERS)
             return false;
-        h->turn = (h->turn + 1) % LIMIT_PEERS;
+        h->next_peer = (h->next_peer + 1) % LIMIT_PEERS;
     }
-    struct spoke *s = &h->spokes[h->turn];
-    const struct gateway_head *head = NULL;
-    struct item item;
-    struct parcel *parcel =
-        channel_peek(&s->channel, &item, &head) == ST_OK ? item_get_up(&item) : NULL;
-    if (parcel == NULL) {
-        give_up(h, s);
+    struct gateway_peer *s = &h->peers[h->next_peer];
+    const struct gateway_header *header = NULL;
+    struct encoded_msg item;
+    struct rpc_msg *rpc = channel_peek(&s->channel, &item, &header) == ST_OK
+                              ? decode_request(&item)
+                              : NULL;
+    if (rpc == NULL) {
+        drop_peer(h, s);
         return true;
     }
-    if (head->count == 1) /* they take turns by frames */
-        h->turn = (h->turn + 1) % LIMIT_PEERS;
-    channel_take(&s->channel);
-    hand_in(h, s->origin, parcel);
+    if (header->count == 1) /* they take turns by frames */
+        h->next_peer = (h->next_peer + 1) % LIMIT_PEERS;
+    channel_consume(&s->channel);
+    forward_to_broker(h, s->origin, rpc);
     return true;
 }
 
 bool
-hub_has_requests(const struct hub *h)
+gateway_leader_has_requests(const struct leader_side *h)
 {
-    EACH_SPOKE (s, h)
-        if (has_request(h, s) || s->is_over)
-            return true;
+    EACH_PEER(s, h)
+    if (has_request(h, s) || s->is_over)
+        return true;
     return !list_is_empty(&h->releases) ||
            gateway_has_next(h->options.own, h->is_gathering);
 }
@@ -494,58 +510,59 @@ hub_has_requests(const struct hub *h)
     2 /* of the election timeout: a change of queues is held so long at most */
 
 static void
-note_probe(const struct hub *h, struct spoke *s, uint64_t conn)
+note_probe(const struct leader_side *h, struct gateway_peer *s, uint64_t conn)
 {
     if (s->probed.size == 0)
-        s->probed_ms = h->turn_ms;
+        s->probed_ms = h->tick_ms;
     bytes_put_u64(&s->probed, conn); /* bound: the logins of LIMIT_PROBE_MS */
 }
 
 void
-hub_revoke_reply(struct hub *h, struct parcel *parcel)
+gateway_leader_revoke_reply(struct leader_side *h, struct rpc_msg *rpc)
 {
-    struct call *release = call_new_release(parcel);
+    struct api_request *release = api_new_release(rpc);
     if (release == NULL)
         return;
-    list_push_back(&h->releases, &release->parcel.in_queue);
-    call_clear_answer(CONTAINER_OF(parcel, struct call, parcel));
+    list_push_back(&h->releases, &release->rpc.in_queue);
+    api_request_clear_reply(CONTAINER_OF(rpc, struct api_request, rpc));
 }
 
 void
-hub_give(struct hub *h, struct parcel *parcel)
+gateway_leader_deliver(struct leader_side *h, struct rpc_msg *rpc)
 {
-    if (parcel->origin == h->own_origin && h->own_origin != 0) {
-        gateway_give(h->options.own, parcel);
+    if (rpc->origin == h->own_origin && h->own_origin != 0) {
+        gateway_deliver(h->options.own, rpc);
         return;
     }
-    EACH_SPOKE (s, h) {
-        if (s->origin != parcel->origin || s->origin == 0)
+    EACH_PEER(s, h)
+    {
+        if (s->origin != rpc->origin || s->origin == 0)
             continue;
-        if (parcel->kind == PARCEL_PROBE)
-            note_probe(h, s, parcel->conn);
+        if (rpc->kind == RPC_PROBE)
+            note_probe(h, s, rpc->conn);
         if (s->is_paused) /* the reply was waiting for its commit */
-            hub_revoke_reply(h, parcel);
-        channel_put(&s->channel, parcel);
+            gateway_leader_revoke_reply(h, rpc);
+        channel_put(&s->channel, rpc);
         return;
     }
-    hub_revoke_reply(h, parcel);
-    parcel_free(parcel);
+    gateway_leader_revoke_reply(h, rpc);
+    rpc_free(rpc);
 }
 
 static bool
-is_for_node(const struct parcel *parcel)
+is_for_node(const struct rpc_msg *rpc)
 {
-    return parcel->origin == 0 ||
-           (parcel->kind == PARCEL_ADMIN &&
-            CONTAINER_OF(parcel, const struct request, parcel)->admin->remote.caller !=
-                NULL);
+    return rpc->origin == 0 ||
+           (rpc->kind == RPC_ADMIN &&
+            CONTAINER_OF(rpc, const struct request, rpc)->admin->remote.caller != NULL);
 }
 
 /* Who has not applied the change in time is not waited for again before it has. */
 static bool
-is_spread(struct hub *h, uint64_t now_ms)
+is_spread(struct leader_side *h, uint64_t now_ms)
 {
-    EACH_SPOKE (s, h) {
+    EACH_PEER(s, h)
+    {
         if (s->origin == 0 || s->is_over || !s->keeps_up || s->applied >= h->awaited)
             continue;
         if (now_ms < h->held_until_ms &&
@@ -558,91 +575,96 @@ is_spread(struct hub *h, uint64_t now_ms)
 
 /* False: it is held still. */
 static bool
-let_out(struct hub *h, uint64_t now_ms, struct mail_chain *out)
+send_output(struct leader_side *h, uint64_t now_ms, struct mail_list *out)
 {
     if (h->held_until_ms != 0 && !is_spread(h, now_ms))
         return false;
     for (struct mail *mail = h->held.first, *next; mail != NULL; mail = next) {
-        struct parcel *parcel = CONTAINER_OF(mail, struct parcel, mail);
+        struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
         next = mail->next;
-        if (is_for_node(parcel))
-            mail_chain_add(out, mail);
+        if (is_for_node(rpc))
+            mail_list_add(out, mail);
         else
-            hub_give(h, parcel);
+            gateway_leader_deliver(h, rpc);
     }
-    h->held = (struct mail_chain){NULL, NULL};
+    h->held = (struct mail_list){NULL, NULL};
     h->held_until_ms = 0;
-    h->spoken = h->held_to;
-    gateway_spoken(h->options.own, h->spoken.index);
+    h->delivered_index = h->held_to;
+    gateway_set_delivered_index(h->options.own, h->delivered_index.index);
     return true;
 }
 
 static void
-take_effects(struct hub *h, uint64_t committed, uint64_t now_ms)
+take_outputs(struct leader_side *h, uint64_t committed, uint64_t now_ms)
 {
     struct broker *b = h->options.broker;
-    broker_take_parcels(b, &h->held);
-    h->held_to = (struct saying){committed, broker_committed_batch(b)};
+    broker_take_rpcs(b, &h->held);
+    h->held_to = (struct output_position){committed, broker_committed_batch(b)};
     if (h->config_version == broker_config_version(b))
         return;
     h->config_version = broker_config_version(b);
     h->awaited = committed;
     h->held_until_ms = now_ms + h->options.election_ms / SPREAD_PART;
-    EACH_SPOKE (s, h)
-        s->channel.is_due = true;
+    EACH_PEER(s, h)
+    s->channel.is_due = true;
 }
 
 void
-hub_flush(struct hub *h, uint64_t committed, uint64_t now_ms, struct mail_chain *out)
+gateway_leader_flush(struct leader_side *h,
+                     uint64_t committed,
+                     uint64_t now_ms,
+                     struct mail_list *out)
 {
-    if (committed != 0 && (h->held_until_ms == 0 || let_out(h, now_ms, out))) {
-        take_effects(h, committed, now_ms);
-        (void)let_out(h, now_ms, out);
+    if (committed != 0 && (h->held_until_ms == 0 || send_output(h, now_ms, out))) {
+        take_outputs(h, committed, now_ms);
+        (void)send_output(h, now_ms, out);
     }
     if (committed > h->committed)
         h->committed = committed;
-    struct gateway_head head = {.type = GATEWAY_DOWN,
-                                .reign = h->reign,
-                                .term = h->term,
-                                .commit = h->committed,
-                                .spoken = h->spoken.index,
-                                .awaited = h->awaited};
-    EACH_SPOKE (s, h) {
-        head.serial = s->serial;
+    struct gateway_header header = {.type = GATEWAY_DOWN,
+                                    .epoch = h->epoch,
+                                    .term = h->term,
+                                    .commit = h->committed,
+                                    .delivered_index = h->delivered_index.index,
+                                    .awaited = h->awaited};
+    EACH_PEER(s, h)
+    {
+        header.serial = s->serial;
         if (s->origin != 0)
-            channel_flush(&s->channel, &head, now_ms);
+            channel_flush(&s->channel, &header, now_ms);
     }
 }
 
 /* A leader turns often by itself, and that is enough for the ends of waits. */
 uint64_t
-hub_deadline(const struct hub *h)
+gateway_leader_deadline(const struct leader_side *h)
 {
     uint64_t at_ms = UINT64_MAX;
-    EACH_SPOKE (s, h)
-        if (s->origin != 0 && channel_deadline(&s->channel) < at_ms)
-            at_ms = channel_deadline(&s->channel);
+    EACH_PEER(s, h)
+    if (s->origin != 0 && channel_deadline(&s->channel) < at_ms)
+        at_ms = channel_deadline(&s->channel);
     return at_ms;
 }
 
 bool
-hub_holds(const struct hub *h, uint64_t batch)
+gateway_leader_is_holding(const struct leader_side *h, uint64_t batch)
 {
     bool is_changed = h->config_version != broker_config_version(h->options.broker);
     bool has_channel = false;
-    EACH_SPOKE (s, h)
-        has_channel = has_channel || s->origin != 0;
-    return has_channel && batch > h->spoken.batch &&
+    EACH_PEER(s, h)
+    has_channel = has_channel || s->origin != 0;
+    return has_channel && batch > h->delivered_index.batch &&
            (is_changed || h->held_until_ms != 0);
 }
 
 bool
-hub_origin(const struct hub *h,
-           uint64_t peer,
-           uint16_t *ret_origin,
-           uint64_t *ret_gateway)
+gateway_leader_origin(const struct leader_side *h,
+                      uint64_t peer,
+                      uint16_t *ret_origin,
+                      uint64_t *ret_gateway)
 {
-    EACH_SPOKE (s, h) {
+    EACH_PEER(s, h)
+    {
         if (s->peer != peer || s->origin == 0 || s->is_over)
             continue;
         *ret_origin = s->origin;

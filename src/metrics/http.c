@@ -24,7 +24,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#define SWEEP_MS    100
+#define BULK_MS     100
 #define BACKLOG     128
 #define ALL_METHODS 0x1ff /* so that we say 405 and not the server 501 */
 #define PAGES_MAX   16
@@ -33,27 +33,27 @@
 struct waiting {
     struct list_node in_list;
     struct evhttp_request *request;
-    const struct ops_page *page;
+    const struct metrics_http_page *page;
     uint64_t ask; /* the snapshot that is new enough */
     uint64_t since_ms;
 };
 
-struct ops {
-    struct ops_options options;
+struct metrics_http {
+    struct metrics_http_options options;
     pthread_t thread;
     bool is_started;
     struct event_base *base;
     struct evhttp *http;
-    struct event *bell_event;
-    struct event *sweep_event;
-    struct ops_hold hold;
+    struct event *wakeup_event;
+    struct event *bulk_event;
+    struct connection_limiter hold;
     struct list waiting;
     uint64_t ask; /* the one under way, or the last */
     bool is_asking;
     uint16_t port;
 
     /* Other threads. */
-    int bell;
+    int wakeup;
     struct mailbox box;
     _Atomic bool is_asked;
     _Atomic bool is_stopping;
@@ -104,19 +104,19 @@ reason_of(int code)
 static void
 reply(struct evhttp_request *request, int code, const char *type, struct evbuffer *body)
 {
-    struct evkeyvalq *heads = evhttp_request_get_output_headers(request);
-    bool is_head = evhttp_request_get_command(request) == EVHTTP_REQ_HEAD;
+    struct evkeyvalq *headers = evhttp_request_get_output_headers(request);
+    bool is_header = evhttp_request_get_command(request) == EVHTTP_REQ_HEAD;
     char length[24];
     size_t size = body == NULL ? 0 : evbuffer_get_length(body);
     (void)evutil_snprintf(length, sizeof length, "%zu", size);
-    (void)evhttp_add_header(heads, "Content-Type", type);
-    (void)evhttp_add_header(heads, "Content-Length", length);
-    (void)evhttp_add_header(heads, "Cache-Control", "no-store");
-    (void)evhttp_add_header(heads, "X-Content-Type-Options", "nosniff");
-    (void)evhttp_add_header(heads, "Connection", "close");
+    (void)evhttp_add_header(headers, "Content-Type", type);
+    (void)evhttp_add_header(headers, "Content-Length", length);
+    (void)evhttp_add_header(headers, "Cache-Control", "no-store");
+    (void)evhttp_add_header(headers, "X-Content-Type-Options", "nosniff");
+    (void)evhttp_add_header(headers, "Connection", "close");
     if (code == HTTP_BADMETHOD)
-        (void)evhttp_add_header(heads, "Allow", "GET, HEAD");
-    struct evbuffer *copy = is_head || size == 0 ? NULL : evbuffer_new();
+        (void)evhttp_add_header(headers, "Allow", "GET, HEAD");
+    struct evbuffer *copy = is_header || size == 0 ? NULL : evbuffer_new();
     if (copy != NULL)
         (void)evbuffer_add_buffer_reference(copy, body);
     evhttp_send_reply(request, code, reason_of(code), copy);
@@ -125,7 +125,9 @@ reply(struct evhttp_request *request, int code, const char *type, struct evbuffe
 }
 
 static void
-reply_page(struct ops *o, struct evhttp_request *request, const struct ops_page *page)
+reply_page(struct metrics_http *o,
+           struct evhttp_request *request,
+           const struct metrics_http_page *page)
 {
     struct bytes text = {0};
     int code = page->render_cb(o->options.ctx, NULL, &text);
@@ -156,16 +158,16 @@ waiting_free(struct waiting *w)
 }
 
 static void
-give_up(struct ops *o, struct waiting *w)
+give_up(struct metrics_http *o, struct waiting *w)
 {
     struct evhttp_request *request = w->request;
-    const struct ops_page *page = w->page;
+    const struct metrics_http_page *page = w->page;
     waiting_free(w);
     reply_page(o, request, page);
 }
 
 static void
-give_up_all(struct ops *o)
+give_up_all(struct metrics_http *o)
 {
     struct list_node *node;
     while ((node = list_first(&o->waiting)) != NULL)
@@ -173,13 +175,13 @@ give_up_all(struct ops *o)
 }
 
 static void
-ask(struct ops *o)
+ask(struct metrics_http *o)
 {
     assert(!o->is_asking);
     o->ask++;
     o->is_asking = true;
     atomic_store(&o->is_asked, true);
-    if (o->options.ask_cb(o->options.ctx))
+    if (o->options.request_cb(o->options.ctx))
         return;
     if (atomic_exchange(&o->is_asked, false))
         o->is_asking = false; /* else the core has just taken it */
@@ -188,9 +190,9 @@ ask(struct ops *o)
 
 /* All who wait for one page; made when the first of them is met. */
 static void
-answer_page(struct ops *o,
-            const struct ops_page *page,
-            const struct ops_snapshot *snapshot)
+answer_page(struct metrics_http *o,
+            const struct metrics_http_page *page,
+            const struct metrics_http_snapshot *snapshot)
 {
     struct evbuffer *body = NULL;
     int code = 0;
@@ -212,7 +214,7 @@ answer_page(struct ops *o,
 }
 
 static void
-on_answer(struct ops *o, struct ops_snapshot *snapshot)
+on_reply(struct metrics_http *o, struct metrics_http_snapshot *snapshot)
 {
     assert(o->is_asking);
     for (size_t i = 0; i < o->options.page_count; i++)
@@ -224,20 +226,20 @@ on_answer(struct ops *o, struct ops_snapshot *snapshot)
 }
 
 static void
-end_late(struct ops *o)
+end_late(struct metrics_http *o)
 {
     uint64_t now = now_monotonic_ms();
     LIST_FOREACH_SAFE (node, &o->waiting) {
         struct waiting *w = CONTAINER_OF(node, struct waiting, in_list);
-        if (now - w->since_ms + SWEEP_MS > LIMIT_OPS_CORE_MS)
+        if (now - w->since_ms + BULK_MS > LIMIT_METRICS_CORE_MS)
             give_up(o, w);
     }
 }
 
 /* --- events --- */
 
-static const struct ops_page *
-find_page(const struct ops *o, const char *path)
+static const struct metrics_http_page *
+find_page(const struct metrics_http *o, const char *path)
 {
     for (size_t i = 0; path != NULL && i < o->options.page_count; i++)
         if (strcmp(o->options.pages[i].path, path) == 0)
@@ -248,7 +250,7 @@ find_page(const struct ops *o, const char *path)
 static void
 on_request(struct evhttp_request *request, void *ctx)
 {
-    struct ops *o = ctx;
+    struct metrics_http *o = ctx;
     enum evhttp_cmd_type method = evhttp_request_get_command(request);
     if (method != EVHTTP_REQ_GET && method != EVHTTP_REQ_HEAD) {
         reply_text(request, HTTP_BADMETHOD, "GET and HEAD only\n");
@@ -256,7 +258,7 @@ on_request(struct evhttp_request *request, void *ctx)
     }
     const struct evhttp_uri *uri = evhttp_request_get_evhttp_uri(request);
     bool is_for_proxy = uri == NULL || evhttp_uri_get_scheme(uri) != NULL;
-    const struct ops_page *page =
+    const struct metrics_http_page *page =
         find_page(o, is_for_proxy ? NULL : evhttp_uri_get_path(uri));
     if (page == NULL) {
         reply_text(request, HTTP_NOTFOUND, "no such page\n");
@@ -277,37 +279,38 @@ on_request(struct evhttp_request *request, void *ctx)
 }
 
 static void
-on_bell(evutil_socket_t fd, short what, void *ctx)
+on_wakeup(evutil_socket_t fd, short what, void *ctx)
 {
     (void)what;
-    struct ops *o = ctx;
+    struct metrics_http *o = ctx;
     uint64_t rings;
     ssize_t got = read(fd, &rings, sizeof rings); /* before looking: none is missed */
     (void)got;
     struct mail *mail = mailbox_take(&o->box);
     while (mail != NULL) { /* bound: one answer is under way */
-        struct ops_snapshot *snapshot = CONTAINER_OF(mail, struct ops_snapshot, mail);
+        struct metrics_http_snapshot *snapshot =
+            CONTAINER_OF(mail, struct metrics_http_snapshot, mail);
         mail = mail->next;
-        on_answer(o, snapshot);
+        on_reply(o, snapshot);
     }
     if (atomic_load(&o->is_stopping))
         (void)event_base_loopbreak(o->base);
 }
 
 static void
-on_sweep(evutil_socket_t fd, short what, void *ctx)
+on_bulk(evutil_socket_t fd, short what, void *ctx)
 {
     (void)fd;
     (void)what;
-    struct ops *o = ctx;
-    ops_hold_tick(&o->hold, now_monotonic_ms());
+    struct metrics_http *o = ctx;
+    connection_limiter_tick(&o->hold, now_monotonic_ms());
     end_late(o);
 }
 
 static void *
 run(void *ctx)
 {
-    struct ops *o = ctx;
+    struct metrics_http *o = ctx;
     if (event_base_dispatch(o->base) < 0)
         log_event(LOG_ERROR, "metrics.failed", "reason=%s consequence=%s",
                   log_quote("the event loop"), log_quote("no metrics"));
@@ -317,7 +320,7 @@ run(void *ctx)
 /* --- life --- */
 
 static enum status
-open_http(struct ops *o)
+open_http(struct metrics_http *o)
 {
     int fd = -1;
     enum status status = socket_listen(o->options.address, &fd);
@@ -336,37 +339,37 @@ open_http(struct ops *o)
         evconnlistener_free(listener);
         return ST_NOMEM;
     }
-    ops_hold_begin(&o->hold, o->http, listener);
+    connection_limiter_begin(&o->hold, o->http, listener);
     evhttp_set_gencb(o->http, on_request, o);
     evhttp_set_allowed_methods(o->http, ALL_METHODS);
-    evhttp_set_max_headers_size(o->http, LIMIT_OPS_HEAD_BYTES);
-    evhttp_set_max_body_size(o->http, LIMIT_OPS_BODY_BYTES);
-    evhttp_set_timeout(o->http, LIMIT_OPS_IDLE_SECS);
+    evhttp_set_max_headers_size(o->http, LIMIT_METRICS_HEADER_BYTES);
+    evhttp_set_max_body_size(o->http, LIMIT_METRICS_BODY_BYTES);
+    evhttp_set_timeout(o->http, LIMIT_METRICS_IDLE_SECS);
     return ST_OK;
 }
 
 static enum status
-open_events(struct ops *o)
+open_events(struct metrics_http *o)
 {
-    const struct timeval period = {.tv_usec = SWEEP_MS * 1000};
-    o->bell = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-    o->base = worker_make_base();
-    if (o->bell < 0 || o->base == NULL)
+    const struct timeval period = {.tv_usec = BULK_MS * 1000};
+    o->wakeup = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+    o->base = worker_new_event_base();
+    if (o->wakeup < 0 || o->base == NULL)
         return ST_IO;
     enum status status = open_http(o);
     if (status != ST_OK)
         return status;
-    o->bell_event = event_new(o->base, o->bell, EV_READ | EV_PERSIST, on_bell, o);
-    o->sweep_event = event_new(o->base, -1, EV_PERSIST, on_sweep, o);
-    if (o->bell_event == NULL || o->sweep_event == NULL ||
-        event_add(o->bell_event, NULL) != 0 || event_add(o->sweep_event, &period) != 0)
+    o->wakeup_event = event_new(o->base, o->wakeup, EV_READ | EV_PERSIST, on_wakeup, o);
+    o->bulk_event = event_new(o->base, -1, EV_PERSIST, on_bulk, o);
+    if (o->wakeup_event == NULL || o->bulk_event == NULL ||
+        event_add(o->wakeup_event, NULL) != 0 || event_add(o->bulk_event, &period) != 0)
         return ST_IO;
     return ST_OK;
 }
 
 /* Signals are the main thread's. */
 static enum status
-start_thread(struct ops *o)
+start_thread(struct metrics_http *o)
 {
     sigset_t all;
     sigset_t old;
@@ -378,10 +381,11 @@ start_thread(struct ops *o)
 }
 
 enum status
-ops_open(const struct ops_options *options, struct ops **ret_ops)
+metrics_http_open(const struct metrics_http_options *options,
+                  struct metrics_http **ret_metrics_http)
 {
     assert(options->page_count <= PAGES_MAX);
-    struct ops *o = mem_calloc(1, sizeof *o);
+    struct metrics_http *o = mem_calloc(1, sizeof *o);
     o->options = *options;
     list_init(&o->waiting);
     mailbox_init(&o->box);
@@ -391,36 +395,37 @@ ops_open(const struct ops_options *options, struct ops **ret_ops)
     if (status != ST_OK) {
         log_event(LOG_ERROR, "metrics.failed", "address=%s error=%s",
                   log_quote(options->address), log_quote(status_name(status)));
-        ops_close(o);
+        metrics_http_close(o);
         return status;
     }
-    *ret_ops = o;
+    *ret_metrics_http = o;
     return ST_OK;
 }
 
 static void
-ring(struct ops *o)
+ring(struct metrics_http *o)
 {
     uint64_t one = 1;
     ssize_t written;
     do
-        written = write(o->bell, &one, sizeof one);
+        written = write(o->wakeup, &one, sizeof one);
     while (written < 0 && errno == EINTR);
 }
 
 static void
-free_box(struct ops *o)
+free_box(struct metrics_http *o)
 {
     struct mail *mail = mailbox_take(&o->box);
     while (mail != NULL) {
-        struct ops_snapshot *snapshot = CONTAINER_OF(mail, struct ops_snapshot, mail);
+        struct metrics_http_snapshot *snapshot =
+            CONTAINER_OF(mail, struct metrics_http_snapshot, mail);
         mail = mail->next;
         o->options.free_cb(snapshot);
     }
 }
 
 void
-ops_close(struct ops *o)
+metrics_http_close(struct metrics_http *o)
 {
     if (o == NULL)
         return;
@@ -433,36 +438,36 @@ ops_close(struct ops *o)
     free_box(o);
     if (o->http != NULL)
         evhttp_free(o->http); /* the listener and all connections too */
-    ops_hold_end(&o->hold);
-    if (o->bell_event != NULL)
-        event_free(o->bell_event);
-    if (o->sweep_event != NULL)
-        event_free(o->sweep_event);
+    connection_limiter_end(&o->hold);
+    if (o->wakeup_event != NULL)
+        event_free(o->wakeup_event);
+    if (o->bulk_event != NULL)
+        event_free(o->bulk_event);
     if (o->base != NULL)
         event_base_free(o->base);
-    if (o->bell >= 0)
-        (void)close(o->bell);
+    if (o->wakeup >= 0)
+        (void)close(o->wakeup);
     mem_free(o);
 }
 
 uint16_t
-ops_port(const struct ops *o)
+metrics_http_port(const struct metrics_http *o)
 {
     return o->port;
 }
 
 bool
-ops_is_asked(struct ops *o)
+metrics_http_wants_snapshot(struct metrics_http *o)
 {
     return atomic_load_explicit(&o->is_asked, memory_order_relaxed) &&
            atomic_exchange(&o->is_asked, false);
 }
 
 void
-ops_answer(struct ops *o, struct ops_snapshot *snapshot)
+metrics_http_reply(struct metrics_http *o, struct metrics_http_snapshot *snapshot)
 {
-    struct mail_chain chain = {NULL, NULL};
-    mail_chain_add(&chain, &snapshot->mail);
+    struct mail_list chain = {NULL, NULL};
+    mail_list_add(&chain, &snapshot->mail);
     if (mailbox_put(&o->box, &chain))
         ring(o);
 }

@@ -23,11 +23,12 @@
 #include <netinet/tcp.h>
 #include <sys/socket.h>
 
-#define ENDED_AT_ONCE     (LIMIT_OPS_CONNECTIONS / 2)
+#define ENDED_AT_ONCE     (LIMIT_METRICS_CONNECTIONS / 2)
 #define PAUSE_US          2000
 #define SEND_BUFFER_BYTES (128 << 10)
 /* Enough reads beyond the largest request for its refusal to be written before. */
-#define INPUT_BYTES       (8 * (size_t)(LIMIT_OPS_HEAD_BYTES + LIMIT_OPS_BODY_BYTES))
+#define INPUT_BYTES                                                                    \
+    (8 * (size_t)(LIMIT_METRICS_HEADER_BYTES + LIMIT_METRICS_BODY_BYTES))
 
 static bool
 is_let_go(struct bufferevent *bev)
@@ -39,7 +40,7 @@ is_let_go(struct bufferevent *bev)
 
 /* What the client did not read is thrown away: the kernel keeps nothing for it. */
 static void
-shut_down(struct ops_held *held)
+shut_down(struct limited_connection *held)
 {
     const struct linger none = {.l_onoff = 1};
     int fd = bufferevent_getfd(held->bev);
@@ -54,7 +55,7 @@ shut_down(struct ops_held *held)
 static void
 on_input(struct evbuffer *input, const struct evbuffer_cb_info *info, void *ctx)
 {
-    struct ops_held *held = ctx;
+    struct limited_connection *held = ctx;
     (void)info;
     if (evbuffer_get_length(input) <= INPUT_BYTES)
         return;
@@ -66,10 +67,10 @@ on_input(struct evbuffer *input, const struct evbuffer_cb_info *info, void *ctx)
 }
 
 static void
-sweep(struct ops_hold *h, uint64_t now_ms)
+bulk(struct connection_limiter *h, uint64_t now_ms)
 {
-    for (size_t i = 0; i < LIMIT_OPS_CONNECTIONS; i++) {
-        struct ops_held *held = &h->held[i];
+    for (size_t i = 0; i < LIMIT_METRICS_CONNECTIONS; i++) {
+        struct limited_connection *held = &h->held[i];
         if (held->bev == NULL)
             continue;
         if (is_let_go(held->bev)) {
@@ -77,18 +78,18 @@ sweep(struct ops_hold *h, uint64_t now_ms)
             bufferevent_decref(held->bev); /* closes the socket */
             held->bev = NULL;
             h->count--;
-        } else if (now_ms - held->since_ms > LIMIT_OPS_LIFE_MS) {
+        } else if (now_ms - held->since_ms > LIMIT_METRICS_LIFE_MS) {
             shut_down(held);
         }
     }
 }
 
 static void
-end_oldest(struct ops_hold *h)
+end_oldest(struct connection_limiter *h)
 {
-    struct ops_held *oldest = NULL;
-    for (size_t i = 0; i < LIMIT_OPS_CONNECTIONS; i++) {
-        struct ops_held *held = &h->held[i];
+    struct limited_connection *oldest = NULL;
+    for (size_t i = 0; i < LIMIT_METRICS_CONNECTIONS; i++) {
+        struct limited_connection *held = &h->held[i];
         if (held->bev != NULL && !held->is_ended &&
             (oldest == NULL || held->since_ms < oldest->since_ms))
             oldest = held;
@@ -101,7 +102,7 @@ static void on_resume(evutil_socket_t fd, short what, void *ctx);
 
 /* If the pause cannot be had, the owner's tick ends it. */
 static void
-pause_accepting(struct ops_hold *h)
+pause_accepting(struct connection_limiter *h)
 {
     const struct timeval pause = {.tv_usec = PAUSE_US};
     (void)event_base_once(evconnlistener_get_base(h->listener), -1, EV_TIMEOUT,
@@ -111,23 +112,23 @@ pause_accepting(struct ops_hold *h)
 static void
 on_resume(evutil_socket_t fd, short what, void *ctx)
 {
-    struct ops_hold *h = ctx;
+    struct connection_limiter *h = ctx;
     (void)fd;
     (void)what;
-    ops_hold_tick(h, now_monotonic_ms());
-    if (h->count == LIMIT_OPS_CONNECTIONS)
+    connection_limiter_tick(h, now_monotonic_ms());
+    if (h->count == LIMIT_METRICS_CONNECTIONS)
         pause_accepting(h); /* the server has not seen the ends yet */
 }
 
 static void
-hold(struct ops_hold *h, struct bufferevent *bev, uint64_t now_ms)
+hold(struct connection_limiter *h, struct bufferevent *bev, uint64_t now_ms)
 {
     size_t i = 0;
-    while (i < LIMIT_OPS_CONNECTIONS && h->held[i].bev != NULL)
+    while (i < LIMIT_METRICS_CONNECTIONS && h->held[i].bev != NULL)
         i++;
-    assert(i < LIMIT_OPS_CONNECTIONS); /* else we do not accept */
+    assert(i < LIMIT_METRICS_CONNECTIONS); /* else we do not accept */
     bufferevent_incref(bev);
-    h->held[i] = (struct ops_held){.bev = bev, .since_ms = now_ms};
+    h->held[i] = (struct limited_connection){.bev = bev, .since_ms = now_ms};
     h->count++;
     /* Without memory for that, only its lifetime bounds it. */
     (void)evbuffer_add_cb(bufferevent_get_input(bev), on_input, &h->held[i]);
@@ -137,14 +138,14 @@ hold(struct ops_hold *h, struct bufferevent *bev, uint64_t now_ms)
 static struct bufferevent *
 make_bufferevent(struct event_base *base, void *ctx)
 {
-    struct ops_hold *h = ctx;
+    struct connection_limiter *h = ctx;
     uint64_t now_ms = now_monotonic_ms();
     struct bufferevent *bev = bufferevent_socket_new(base, -1, BEV_OPT_CLOSE_ON_FREE);
-    sweep(h, now_ms);
+    bulk(h, now_ms);
     if (bev == NULL)
         return NULL;
     hold(h, bev, now_ms);
-    if (h->count == LIMIT_OPS_CONNECTIONS) {
+    if (h->count == LIMIT_METRICS_CONNECTIONS) {
         (void)evconnlistener_disable(h->listener);
         for (size_t i = 0; i < ENDED_AT_ONCE; i++)
             end_oldest(h);
@@ -167,14 +168,16 @@ on_accept_error(struct evconnlistener *listener, void *ctx)
 static void
 tune(int fd)
 {
-    const unsigned timeout_ms = LIMIT_OPS_IDLE_SECS * 1000;
+    const unsigned timeout_ms = LIMIT_METRICS_IDLE_SECS * 1000;
     const int size = SEND_BUFFER_BYTES;
     (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof timeout_ms);
     (void)setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &size, sizeof size);
 }
 
 void
-ops_hold_begin(struct ops_hold *h, struct evhttp *http, struct evconnlistener *listener)
+connection_limiter_begin(struct connection_limiter *h,
+                         struct evhttp *http,
+                         struct evconnlistener *listener)
 {
     tune(evconnlistener_get_fd(listener));
     h->listener = listener;
@@ -183,16 +186,16 @@ ops_hold_begin(struct ops_hold *h, struct evhttp *http, struct evconnlistener *l
 }
 
 void
-ops_hold_tick(struct ops_hold *h, uint64_t now_ms)
+connection_limiter_tick(struct connection_limiter *h, uint64_t now_ms)
 {
-    sweep(h, now_ms);
-    if (h->count < LIMIT_OPS_CONNECTIONS)
+    bulk(h, now_ms);
+    if (h->count < LIMIT_METRICS_CONNECTIONS)
         (void)evconnlistener_enable(h->listener);
 }
 
 void
-ops_hold_end(struct ops_hold *h)
+connection_limiter_end(struct connection_limiter *h)
 {
-    sweep(h, 0);
+    bulk(h, 0);
     assert(h->count == 0);
 }

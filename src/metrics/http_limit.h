@@ -9,26 +9,26 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct ops_held {
+struct limited_connection {
     struct bufferevent *bev; /* NULL: free */
     uint64_t since_ms;
     bool is_ended; /* shut down by us */
 };
 
-struct ops_hold {
+struct connection_limiter {
     struct evconnlistener *listener; /* the server's */
-    struct ops_held held[LIMIT_OPS_CONNECTIONS];
+    struct limited_connection held[LIMIT_METRICS_CONNECTIONS];
     size_t count;
 };
 
 /* Connections of http, accepted by listener, are held from here on. */
-void ops_hold_begin(struct ops_hold *h,
-                    struct evhttp *http,
-                    struct evconnlistener *listener);
+void connection_limiter_begin(struct connection_limiter *h,
+                              struct evhttp *http,
+                              struct evconnlistener *listener);
 /* Often: lets go of those that have ended, ends those that last too long, and accepts
  * again when there is room. */
-void ops_hold_tick(struct ops_hold *h, uint64_t now_ms);
+void connection_limiter_tick(struct connection_limiter *h, uint64_t now_ms);
 /* After evhttp_free(). */
-void ops_hold_end(struct ops_hold *h);
+void connection_limiter_end(struct connection_limiter *h);
 
 #endif

@@ -46,7 +46,7 @@ put_queue(struct json_writer *w, const struct metrics *m, const struct metrics_q
     json_object_begin(w, NULL);
     json_put_string(w, "queue", q->name);
     json_put_u64(w, "messages", q->counts.messages);
-    json_put_u64(w, "held", q->counts.held);
+    json_put_u64(w, "held", q->counts.in_flight);
     json_put_u64(w, "leased", q->counts.leased);
     json_put_u64(w, "dead_letter", q->counts.dead);
     json_put_u64(w, "durable", q->counts.durable);
@@ -84,7 +84,7 @@ metrics_json(const struct metrics *m, struct bytes *out)
     json_put_bool(&w, "ready", not_ready == NULL);
     if (not_ready != NULL)
         json_put_string(&w, "not_ready", not_ready);
-    json_put_bool(&w, "recovering", log->is_gated);
+    json_put_bool(&w, "recovering", log->is_recovering);
     json_put_bool(&w, "disk_full", m->disk.is_full || log->is_full);
     put_cluster(&w, m);
     json_array_begin(&w, "queues");

@@ -13,19 +13,19 @@ metrics_not_ready(const struct metrics *m)
         return "this node is new and was not taken in yet: holdfastctl cluster add";
     if (m->membership != NULL && strcmp(m->membership, "removed") == 0)
         return "this node was removed from the cluster";
-    if (log->is_gated)
+    if (log->is_recovering)
         return "the restart gate is closed: this node waits for a leader";
     if (log->leader == 0)
         return "no leader is known";
-    if (log->role == RLOG_LEADER && m->replica.is_frozen)
+    if (log->role == RLOG_LEADER && m->replica.is_fenced)
         return "this node leads, and has not heard from a majority of late";
     if (log->role == RLOG_LEADER && !m->replica.is_serving)
         return "this node leads, and is about to serve";
-    if (log->role != RLOG_LEADER && m->replica.gateway.is_unanswered)
+    if (log->role != RLOG_LEADER && m->replica.gateway.is_pending)
         return "the leader does not acknowledge this node's heartbeats: check the "
                "network "
                "between them in both directions";
-    if (log->role != RLOG_LEADER && !m->takes_clients)
+    if (log->role != RLOG_LEADER && !m->accepts_clients)
         return "this node is behind with its log or its requests";
     return NULL;
 }

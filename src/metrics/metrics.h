@@ -22,7 +22,7 @@ struct node;
 #define WATCH_SAMPLES 256
 
 /* Commit latency: one entry of each turn, from its submit to its commit. */
-struct watch {
+struct commit_watch {
     struct histogram commits;
     struct {
         uint64_t index;
@@ -37,7 +37,9 @@ struct watch {
 };
 
 /* At the end of a turn, when its entries are submitted. */
-void watch_turn(struct watch *w, const struct rlog_status *log, uint64_t now_ns);
+void commit_watch_tick(struct commit_watch *w,
+                       const struct rlog_status *log,
+                       uint64_t now_ns);
 
 /* --- the snapshot --- */
 
@@ -58,8 +60,8 @@ struct metrics_queue {
     uint64_t backlog_age_ms; /* for how long the first in the line could have left */
     uint64_t max_messages;
     uint64_t max_bytes;
-    uint64_t runs;                       /* that are running */
-    uint64_t runs_left;                  /* messages that they may still move */
+    uint64_t tasks;                      /* that are running */
+    uint64_t tasks_left;                 /* messages that they may still move */
     uint64_t connections[2][ROLE_COUNT]; /* distribute, copy */
     enum metrics_kind kind;
     struct {
@@ -77,20 +79,20 @@ struct metrics_queue {
 };
 
 struct metrics {
-    struct ops_snapshot snapshot; /* first */
+    struct metrics_http_snapshot snapshot; /* first */
     uint64_t node_id;
     uint64_t started_ms; /* of the process, UNIX time */
     struct replica_status replica;
-    uint64_t agreed_index; /* replica_agreed_index() */
+    uint64_t verified_index; /* replica_verified_index() */
     struct disk_status disk;
     struct archive_status archive;
-    uint64_t archive_shed_bytes;
+    uint64_t archive_trimmed_bytes;
     struct net_counts net;
     struct memory memory;
-    bool is_memory_short;
-    struct watch watch;
+    bool has_memory_pressure;
+    struct commit_watch watch;
     struct rlog_members members;
-    bool takes_clients;
+    bool accepts_clients;
     bool is_stopping;
     const char *membership;       /* node_membership(); a literal */
     int64_t client_certificate_s; /* UNIX time at which it ends */
@@ -104,7 +106,7 @@ struct metrics {
 };
 
 /* Core thread. */
-struct metrics *metrics_take(struct node *n);
+struct metrics *metrics_collect(struct node *n);
 void metrics_free(struct metrics *m); /* NULL is fine */
 
 /* May clients come to this node? NULL, or why not. */

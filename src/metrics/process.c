@@ -84,7 +84,7 @@ count_fds(void)
 }
 
 void
-process_take_descriptors(void)
+process_raise_fd_limit(void)
 {
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0)

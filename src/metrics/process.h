@@ -17,7 +17,7 @@ struct process_status {
 
 /* Allows this process all descriptors that the system lets it have (the hard limit),
  * and logs it when they are few. At the start, before threads. */
-void process_take_descriptors(void);
+void process_raise_fd_limit(void);
 /* How many of them clients may hold; the rest is for the log, snapshots, the other
  * nodes, the operator, and what the network threads need for themselves. */
 uint64_t process_client_descriptors(uint64_t network_threads);

@@ -77,7 +77,7 @@ put_events(struct prom *p, const struct event_totals *totals)
     prom_family(p, "holdfast_notifications_total", PROM_COUNTER,
                 "Notices given by this node as the leader, by action.");
     for (enum event_action action = 0; action < EVENT_ACTION_COUNT; action++) {
-        if (!events_action_is_in(action, EVENTS_NOTICES))
+        if (!events_action_is_in(action, EVENTS_NOTIFICATIONS))
             continue;
         prom_begin(p);
         prom_label(p, "action", events_action_name(action));
@@ -194,14 +194,14 @@ put_gateway(struct prom *p, const struct metrics *m)
     const struct gateway_status *g = &m->replica.gateway;
     prom_single(p, "holdfast_gateway_pending_requests", PROM_GAUGE,
                 "Requests of this node's clients that wait for the leader.",
-                g->unanswered);
+                g->pending_requests);
     prom_single(p, "holdfast_gateway_reattached_total", PROM_COUNTER,
-                "Clients that were taken to a new leader.", g->attached_total);
+                "Clients that were taken to a new leader.", g->reattached_total);
     prom_single(p, "holdfast_gateway_recovered_total", PROM_COUNTER,
                 "Answers that were found in the log after a failover.",
                 g->recovered_total);
     prom_single(p, "holdfast_gateway_retried_total", PROM_COUNTER,
-                "Requests that were asked again of a new leader.", g->repeated_total);
+                "Requests that were asked again of a new leader.", g->retried_total);
     prom_single(p, "holdfast_gateway_closed_total", PROM_COUNTER,
                 "Clients that were closed because no leader could take them.",
                 g->closed_total);
@@ -215,7 +215,7 @@ put_archives(struct prom *p, const struct metrics *m)
                 "Size of this node's archive files.", a->report.file_bytes);
     prom_single(p, "holdfast_archive_capacity_bytes", PROM_GAUGE,
                 "How much of archives this node's disk can keep; 0 without topics.",
-                a->report.room_bytes);
+                a->report.capacity_bytes);
     prom_single(p, "holdfast_archive_missing_segments", PROM_GAUGE,
                 "Segments that this node has yet to fetch.", a->report.missing);
     prom_single(p, "holdfast_archive_lost_segments", PROM_GAUGE,
@@ -233,7 +233,7 @@ put_archives(struct prom *p, const struct metrics *m)
                 a->evicted_total);
     prom_single(p, "holdfast_archive_trimmed_bytes_total", PROM_COUNTER,
                 "Bytes that this node, as the leader, dropped for lack of room.",
-                m->archive_shed_bytes);
+                m->archive_trimmed_bytes);
 }
 
 static void
@@ -268,14 +268,14 @@ put_memory(struct prom *p, const struct metrics *m)
                 m->memory.messages_bytes);
     prom_single(p, "holdfast_memory_pressure", PROM_GAUGE,
                 "1 while nearly all of it is in use and messages are refused.",
-                m->is_memory_short);
+                m->has_memory_pressure);
     prom_single(
         p, "holdfast_pending_output_bytes", PROM_GAUGE,
         "Memory held for clients that do not read, or reserved for large replies.",
-        m->net.unread_bytes);
+        m->net.pending_output_bytes);
     prom_single(p, "holdfast_pending_request_bytes", PROM_GAUGE,
                 "Memory held by clients' requests until they are answered.",
-                m->net.unanswered_bytes);
+                m->net.pending_request_bytes);
 }
 
 /* --- queues --- */
@@ -305,9 +305,9 @@ static const struct queue_family GAUGES[] = {
     {"holdfast_queue_bytes_limit", "The setting max-messages-memory.",
      FIELD(max_bytes)},
     {"holdfast_queue_tasks", "Redrives, moves and replays that are running.",
-     FIELD(runs)},
+     FIELD(tasks)},
     {"holdfast_queue_tasks_remaining_messages",
-     "Messages that runs have yet to move, at most.", FIELD(runs_left)},
+     "Messages that runs have yet to move, at most.", FIELD(tasks_left)},
 };
 
 static const struct queue_family COUNTERS[] = {
@@ -320,12 +320,12 @@ static const struct queue_family COUNTERS[] = {
     {"holdfast_queue_nacked_total", "Messages refused by a subscriber.",
      FIELD(totals.nacked)},
     {"holdfast_queue_requeued_total",
-     "Messages given back when a session or a lease ended.", FIELD(totals.returned)},
+     "Messages given back when a session or a lease ended.", FIELD(totals.requeued)},
     {"holdfast_queue_redriven_total",
      "Dead letters put back among the waiting, and messages moved to another queue.",
      FIELD(totals.redriven)},
     {"holdfast_queue_tasks_failed_total",
-     "Redrives, moves and replays that have failed.", FIELD(totals.runs_failed)},
+     "Redrives, moves and replays that have failed.", FIELD(totals.tasks_failed)},
     {"holdfast_queue_deleted_total",
      "Messages deleted by administrators, by purges, or after retention-secs.",
      FIELD(totals.deleted)},
@@ -377,7 +377,7 @@ put_messages(struct prom *p, const struct metrics *m, uint32_t count)
     for (uint32_t i = 0; i < count; i++) {
         const struct metrics_queue *q = &m->queues[i];
         put_state(p, q, "waiting", q->waiting);
-        put_state(p, q, "held", q->counts.held);
+        put_state(p, q, "held", q->counts.in_flight);
         put_state(p, q, "delayed", q->delayed);
         put_state(p, q, "dead", q->counts.dead);
     }
@@ -507,7 +507,7 @@ put_indexes(struct prom *p, const struct rlog_status *log)
     prom_single(p, "holdfast_raft_snapshot_index", PROM_GAUGE,
                 "Index of the newest snapshot; 0 without one.", log->snapshot_index);
     prom_single(p, "holdfast_raft_recovering", PROM_GAUGE,
-                "1 while the restart gate is closed.", log->is_gated);
+                "1 while the restart gate is closed.", log->is_recovering);
 }
 
 static void
@@ -542,13 +542,13 @@ put_raft(struct prom *p, const struct metrics *m)
         p, "holdfast_raft_verified_index", PROM_GAUGE,
         "Index up to which a majority is known to have applied the same as this "
         "node; 0 when none is.",
-        m->agreed_index);
+        m->verified_index);
     prom_single(p, "holdfast_raft_hash_mismatches_total", PROM_COUNTER,
                 "Peers that were found to have applied something else than this node.",
-                m->replica.differences_total);
+                m->replica.mismatches_total);
     prom_single(p, "holdfast_raft_snapshots_taken_total", PROM_COUNTER,
                 "Snapshots of its state that this node has made.",
-                m->replica.images_total);
+                m->replica.snapshots_total);
     prom_single(p, "holdfast_raft_snapshots_installed_total", PROM_COUNTER,
                 "Snapshots of the leader that took the place of the state.",
                 m->replica.restores_total);

@@ -23,7 +23,7 @@
 #define OVER_MAX  32
 #define OVER_MS   5
 
-struct holder {
+struct admission_source {
     struct map_node in_map;
     struct heap_node in_heap;
     struct list entries; /* the oldest first */
@@ -32,14 +32,14 @@ struct holder {
 };
 
 struct admission_entry {
-    struct list_node node; /* of its holder, or of those that have to go */
-    struct holder *holder; /* NULL: it has to go */
+    struct list_node node;             /* of its holder, or of those that have to go */
+    struct admission_source *consumer; /* NULL: it has to go */
     unsigned thread;
     uint64_t since_ms;
     uint8_t key[KEY_BYTES];
     /* The owner's. */
     bool is_gone; /* nobody was there yet to be told */
-    admission_go_cb *go_cb;
+    admission_evict_cb *evict_cb;
     void *ctx;
 };
 
@@ -50,14 +50,14 @@ admission_init(struct admission *a, const struct admission_options *options)
     assert(result == 0);
     map_init(&a->by_key);
     heap_init(&a->by_count);
-    a->asked = mem_calloc(options->threads, sizeof(*a->asked));
+    a->evictions = mem_calloc(options->threads, sizeof(*a->evictions));
     for (unsigned i = 0; i < options->threads; i++)
-        list_init(&a->asked[i]);
-    a->ask_cb = options->ask_cb;
+        list_init(&a->evictions[i]);
+    a->notify_cb = options->notify_cb;
     a->ctx = options->ctx;
     atomic_init(&a->count, 0);
     atomic_init(&a->sockets, 0);
-    atomic_init(&a->asked_total, 0);
+    atomic_init(&a->evicted_total, 0);
     a->max_count = LIMIT_PENDING_LOGINS;
     a->max_sockets = options->max_sockets;
     a->max_per_address = LIMIT_PENDING_PER_ADDRESS;
@@ -69,7 +69,7 @@ admission_fini(struct admission *a)
     assert(a->by_key.count == 0);
     map_fini(&a->by_key);
     heap_fini(&a->by_count);
-    mem_free(a->asked);
+    mem_free(a->evictions);
     (void)pthread_mutex_destroy(&a->lock);
 }
 
@@ -91,19 +91,20 @@ make_key(const struct sockaddr_storage *from, uint8_t out[KEY_BYTES])
 static bool
 matches(const void *key, const struct map_node *node)
 {
-    const struct holder *h = CONTAINER_OF(node, const struct holder, in_map);
+    const struct admission_source *h =
+        CONTAINER_OF(node, const struct admission_source, in_map);
     return memcmp(key, h->key, KEY_BYTES) == 0;
 }
 
 /* NULL: no memory. One without entries must get one, or be put back. */
-static struct holder *
-get_holder(struct admission *a, const uint8_t key[KEY_BYTES])
+static struct admission_source *
+get_consumer(struct admission *a, const uint8_t key[KEY_BYTES])
 {
     uint64_t hash = map_hash(key, KEY_BYTES);
     struct map_node *node = map_find(&a->by_key, hash, key, matches);
     if (node != NULL)
-        return CONTAINER_OF(node, struct holder, in_map);
-    struct holder *h = mem_try_calloc(1, sizeof(*h));
+        return CONTAINER_OF(node, struct admission_source, in_map);
+    struct admission_source *h = mem_try_calloc(1, sizeof(*h));
     if (h == NULL)
         return NULL;
     list_init(&h->entries);
@@ -114,14 +115,14 @@ get_holder(struct admission *a, const uint8_t key[KEY_BYTES])
 
 /* Who has most goes first; of equal ones those who have not come so far. */
 static uint64_t
-rank(const struct holder *h)
+rank(const struct admission_source *h)
 {
     return UINT64_MAX -
            (h->count * ADMISSION_PHASES + ADMISSION_PHASES - 1 - h->key[PHASE_AT]);
 }
 
 static void
-set_count(struct admission *a, struct holder *h, uint64_t count)
+set_count(struct admission *a, struct admission_source *h, uint64_t count)
 {
     heap_remove(&a->by_count, &h->in_heap);
     h->count = count;
@@ -137,22 +138,22 @@ static void
 take_out(struct admission *a, struct admission_entry *e)
 {
     list_remove(&e->node);
-    if (e->holder != NULL)
-        set_count(a, e->holder, e->holder->count - 1);
-    e->holder = NULL;
+    if (e->consumer != NULL)
+        set_count(a, e->consumer, e->consumer->count - 1);
+    e->consumer = NULL;
 }
 
 static void
-ask_oldest(struct admission *a, struct holder *h)
+ask_oldest(struct admission *a, struct admission_source *h)
 {
     struct admission_entry *e =
         CONTAINER_OF(list_first(&h->entries), struct admission_entry, node);
-    bool is_first = list_is_empty(&a->asked[e->thread]);
+    bool is_first = list_is_empty(&a->evictions[e->thread]);
     take_out(a, e);
-    list_push_back(&a->asked[e->thread], &e->node);
-    atomic_fetch_add(&a->asked_total, 1);
+    list_push_back(&a->evictions[e->thread], &e->node);
+    atomic_fetch_add(&a->evicted_total, 1);
     if (is_first)
-        a->ask_cb(a->ctx, e->thread);
+        a->notify_cb(a->ctx, e->thread);
 }
 
 /* False: there is no room, and nobody who could go. */
@@ -162,22 +163,22 @@ make_room(struct admission *a)
     if (atomic_load(&a->sockets) <= a->max_sockets &&
         atomic_load(&a->count) <= a->max_count)
         return true;
-    struct heap_node *most = heap_first(&a->by_count);
-    if (most != NULL)
-        ask_oldest(a, CONTAINER_OF(most, struct holder, in_heap));
-    return most != NULL;
+    struct heap_node *max = heap_first(&a->by_count);
+    if (max != NULL)
+        ask_oldest(a, CONTAINER_OF(max, struct admission_source, in_heap));
+    return max != NULL;
 }
 
 static bool
 put_in(struct admission *a, struct admission_entry *e, const uint8_t key[KEY_BYTES])
 {
-    struct holder *h = get_holder(a, key);
+    struct admission_source *h = get_consumer(a, key);
     if (h == NULL)
         return false;
-    if (e->holder != NULL)
+    if (e->consumer != NULL)
         take_out(a, e);
     memcpy(e->key, key, KEY_BYTES);
-    e->holder = h;
+    e->consumer = h;
     list_push_back(&h->entries, &e->node);
     set_count(a, h, h->count + 1);
     if (h->count > a->max_per_address)
@@ -213,9 +214,9 @@ admission_enter(struct admission *a,
 }
 
 bool
-admission_own(struct admission_entry *entry, admission_go_cb *go_cb, void *ctx)
+admission_own(struct admission_entry *entry, admission_evict_cb *evict_cb, void *ctx)
 {
-    entry->go_cb = go_cb;
+    entry->evict_cb = evict_cb;
     entry->ctx = ctx;
     return !entry->is_gone;
 }
@@ -230,7 +231,7 @@ admission_advance(struct admission *a,
     key[PHASE_AT] = (uint8_t)phase;
     (void)pthread_mutex_lock(&a->lock);
     /* An entry without a holder is being evicted, and keeps its phase. */
-    bool is_done = entry->holder == NULL || memcmp(key, entry->key, KEY_BYTES) == 0 ||
+    bool is_done = entry->consumer == NULL || memcmp(key, entry->key, KEY_BYTES) == 0 ||
                    put_in(a, entry, key);
     (void)pthread_mutex_unlock(&a->lock);
     return is_done;
@@ -259,19 +260,19 @@ static struct admission_entry *
 next_asked(struct admission *a, unsigned thread)
 {
     (void)pthread_mutex_lock(&a->lock);
-    struct list_node *node = list_pop_front(&a->asked[thread]);
+    struct list_node *node = list_pop_front(&a->evictions[thread]);
     (void)pthread_mutex_unlock(&a->lock);
     return node == NULL ? NULL : CONTAINER_OF(node, struct admission_entry, node);
 }
 
 void
-admission_run_asked(struct admission *a, unsigned thread)
+admission_run_evictions(struct admission *a, unsigned thread)
 {
     struct admission_entry *e;
     while ((e = next_asked(a, thread)) != NULL) { /* bound: those that came */
         e->is_gone = true;
-        if (e->go_cb != NULL)
-            e->go_cb(e->ctx);
+        if (e->evict_cb != NULL)
+            e->evict_cb(e->ctx);
     }
 }
 
@@ -286,13 +287,14 @@ admission_close(struct admission *a, int fd)
 static uint64_t
 stay_ms(const struct admission *a, uint64_t now_ms)
 {
-    struct heap_node *most = heap_first(&a->by_count);
-    if (most == NULL)
+    struct heap_node *max = heap_first(&a->by_count);
+    if (max == NULL)
         return 0;
-    const struct holder *h = CONTAINER_OF(most, struct holder, in_heap);
+    const struct admission_source *h =
+        CONTAINER_OF(max, struct admission_source, in_heap);
     const struct admission_entry *e =
         CONTAINER_OF(list_first(&h->entries), struct admission_entry, node);
-    uint64_t end_ms = e->since_ms + ADMISSION_STAY_MS;
+    uint64_t end_ms = e->since_ms + ADMISSION_GRACE_MS;
     return end_ms > now_ms ? end_ms - now_ms : 0;
 }
 

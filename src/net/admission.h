@@ -6,7 +6,7 @@
  * them is asked to go. That is the oldest of the address (IPv6: one /64) that holds
  * most of them, so who floods pays for it, and others do not notice. Each phase of an
  * address counts for itself, so that those who do not get on do not push out a client
- * at the same address that does. And each has ADMISSION_STAY_MS: who comes sooner waits
+ * at the same address that does. And each has ADMISSION_GRACE_MS: who comes sooner waits
  * in the backlog, or clients that come again at once would leave nobody time to log in.
  *
  * Logged in or not, all of them together have max_sockets descriptors. What the node
@@ -26,31 +26,31 @@
 #include <stdatomic.h>
 #include <sys/socket.h>
 
-#define ADMISSION_STAY_MS 100
+#define ADMISSION_GRACE_MS 100
 
-/* How a thread hears that admission_run_asked() has work for it. */
-typedef void admission_ask_cb(void *ctx, unsigned thread);
+/* How a thread hears that admission_run_evictions() has work for it. */
+typedef void admission_notify_cb(void *ctx, unsigned thread);
 /* Its connection has to end now. */
-typedef void admission_go_cb(void *ctx);
+typedef void admission_evict_cb(void *ctx);
 
 enum admission_phase {
     ADMISSION_SILENT,
-    ADMISSION_HEARD,      /* it has said something */
-    ADMISSION_ANSWERED,   /* and that made sense */
-    ADMISSION_INTRODUCED, /* what comes next is its login */
+    ADMISSION_RECEIVED,       /* it has said something */
+    ADMISSION_VALIDATED,      /* and that made sense */
+    ADMISSION_AWAITING_LOGIN, /* what comes next is its login */
     ADMISSION_PHASES
 };
 
 struct admission {
     pthread_mutex_t lock; /* by_key, by_count, asked and all that is in them */
     struct map by_key;
-    struct heap by_count; /* who has most first */
-    struct list *asked;   /* for each thread: entries that have to go */
-    admission_ask_cb *ask_cb;
+    struct heap by_count;   /* who has most first */
+    struct list *evictions; /* for each thread: entries that have to go */
+    admission_notify_cb *notify_cb;
     void *ctx;
-    _Atomic uint64_t count;       /* entries */
-    _Atomic uint64_t sockets;     /* descriptors, of those that have logged in too */
-    _Atomic uint64_t asked_total; /* since the start */
+    _Atomic uint64_t count;         /* entries */
+    _Atomic uint64_t sockets;       /* descriptors, of those that have logged in too */
+    _Atomic uint64_t evicted_total; /* since the start */
     uint64_t max_count;
     uint64_t max_sockets;
     uint32_t max_per_address;
@@ -59,7 +59,7 @@ struct admission {
 struct admission_options {
     unsigned threads;
     uint64_t max_sockets;
-    admission_ask_cb *ask_cb; /* from any thread, with the lock held */
+    admission_notify_cb *notify_cb; /* from any thread, with the lock held */
     void *ctx;
 };
 
@@ -75,9 +75,10 @@ struct admission_entry *admission_enter(struct admission *a,
                                         const struct sockaddr_storage *from,
                                         unsigned thread,
                                         uint64_t now_ms);
-/* Owner: go_cb is called by admission_run_asked() if the connection has to go. False:
- * it has to go at once, and go_cb will not be called. */
-bool admission_own(struct admission_entry *entry, admission_go_cb *go_cb, void *ctx);
+/* Owner: evict_cb is called by admission_run_evictions() if the connection has to go. False:
+ * it has to go at once, and evict_cb will not be called. */
+bool
+admission_own(struct admission_entry *entry, admission_evict_cb *evict_cb, void *ctx);
 /* It got on. False: no memory, and nothing has changed. */
 bool admission_advance(struct admission *a,
                        struct admission_entry *entry,
@@ -88,8 +89,8 @@ void admission_copy_key(const struct admission_entry *entry,
                         uint8_t out[LOGIN_SOURCE_BYTES]);
 /* entry NULL is fine. */
 void admission_leave(struct admission *a, struct admission_entry *entry);
-/* Calls go_cb for those of a thread that have to go, from that thread. */
-void admission_run_asked(struct admission *a, unsigned thread);
+/* Calls evict_cb for those of a thread that have to go, from that thread. */
+void admission_run_evictions(struct admission *a, unsigned thread);
 
 /* Closes the socket that admission_enter() counted. */
 void admission_close(struct admission *a, int fd);

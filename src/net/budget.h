@@ -14,17 +14,17 @@
  * made into output yet, so that a message costs no copy for each client that does not
  * read. */
 struct backlog {
-    struct mail_chain parcels;
+    struct mail_list rpcs;
     size_t output_bytes; /* about how much output they will be */
     size_t memory_bytes; /* of the parcels alone */
 };
 
-struct share {
+struct thread_budget {
     uint64_t next_ms; /* when another client may come while memory is short */
     /* Output that clients do not read (conn_output_limit.c). */
-    uint64_t unread_bytes;
-    uint64_t unread_most; /* more, and the largest go */
-    /* Reservations for large replies (conn_reserve.c), which unread_bytes includes. */
+    uint64_t pending_output_bytes;
+    uint64_t pending_output_max; /* more, and the largest go */
+    /* Reservations for large replies (conn_reserve.c), which pending_output_bytes includes. */
     uint64_t reserved_reply_bytes;
     struct list reply_waiters;
     /* Connections that wait for room in it, for a copy (conn_copy.c). */
@@ -34,11 +34,11 @@ struct share {
     struct timer copy_timer;
     /* Requests without an answer, and room for long ones that are not whole
      * (conn_input_limit.c). */
-    uint64_t unanswered_bytes;
-    uint64_t unanswered_most; /* more, and clients are read from in turn */
-    struct list line;
+    uint64_t pending_bytes;
+    uint64_t pending_request_max; /* more, and clients are read from in turn */
+    struct list wait_list;
     struct list long_messages; /* connections that have room for one */
-    struct timer line_timer;
+    struct timer wait_timer;
     uint64_t sent_before; /* this turn, on all sockets */
     uint64_t received_before;
     uint64_t converted_bytes; /* this turn: of calls, and of messages of other doors */
@@ -47,19 +47,19 @@ struct share {
 /* For more unanswered bytes. Half of the share is enough for any one message: where it
  * is small, a long one would wait for ever until there is nothing else. */
 static inline bool
-share_has_room(const struct share *s, size_t more)
+budget_has_capacity(const struct thread_budget *s, size_t more)
 {
-    size_t half = s->unanswered_most / 2;
-    return s->unanswered_bytes == 0 ||
-           s->unanswered_bytes + (more < half ? more : half) <= s->unanswered_most;
+    size_t half = s->pending_request_max / 2;
+    return s->pending_bytes == 0 ||
+           s->pending_bytes + (more < half ? more : half) <= s->pending_request_max;
 }
 
 /* Else each client waits for its own answers before it sends more: all together have as
  * much unanswered as they may, or a long message waits for room. */
 static inline bool
-share_is_free(const struct share *s)
+budget_is_free(const struct thread_budget *s)
 {
-    return list_is_empty(&s->line) && share_has_room(s, 0);
+    return list_is_empty(&s->wait_list) && budget_has_capacity(s, 0);
 }
 
 #endif

@@ -62,7 +62,7 @@ on_writable(evutil_socket_t fd, short what, void *ctx)
 static bool
 is_silent(const struct conn *c)
 {
-    return socket_heard_ms(c->fd) + CLOCK_STEP_MS < c->probed_ms;
+    return socket_last_received_ms(c->fd) + CLOCK_STEP_MS < c->probed_ms;
 }
 
 static void
@@ -70,17 +70,17 @@ on_timer(struct timer *timer)
 {
     struct conn *c = CONTAINER_OF(timer, struct conn, timer);
     uint64_t now = worker_now_ms(c->worker);
-    switch (conn_what_is_due(c, now)) {
+    switch (conn_next_due(c, now)) {
     case CONN_DUE_NOTHING:
         break;
-    case CONN_DUE_LAST_WORDS:
+    case CONN_DUE_CLOSE:
         conn_drop(c, "last words not taken in time");
         break;
     case CONN_DUE_LOGIN:
         conn_drop(c, "no login in time");
         break;
     case CONN_DUE_MESSAGE:
-        conn_say_farewell(c, FAREWELL_TOO_SLOW);
+        conn_send_close(c, CLOSE_REASON_TOO_SLOW);
         break;
     case CONN_DUE_STUCK:
         conn_drop_slow(c, "\"takes nothing, closing\"");
@@ -91,7 +91,7 @@ on_timer(struct timer *timer)
         c->probed_ms = 0;
         break;
     case CONN_DUE_PROTOCOL:
-        conn_turn(c);
+        conn_tick(c);
         break;
     }
     if (c->state != CONN_DEAD)
@@ -110,8 +110,8 @@ init_stream(struct conn *c)
     struct worker *w = c->worker;
     c->stream = (struct stream){
         .due_ms = UINT64_MAX,
-        .calls = conn_calls(),
-        .turn = &w->turn,
+        .ops = conn_calls(),
+        .tick = &w->tick,
         .number = ++w->next_conn,
         .active_ms = worker_now_ms(w),
         .out = {.spare = &w->spare},
@@ -131,9 +131,9 @@ make(struct arrival *a)
     c->taken_ms = worker_now_ms(w);
     list_init(&c->logins);
     init_stream(c);
-    c->door = &w->shared->doors[a->door];
-    c->stream.tools = w->tools[a->door];
-    c->stream.is_plain = c->door->is_plain;
+    c->listener = &w->shared->listeners[a->listener];
+    c->stream.thread_context = w->context[a->listener];
+    c->stream.is_plain = c->listener->is_plain;
     c->admission = a->admission;
     c->timer.cb = on_timer;
     int result = event_assign(&c->read_event, w->base, c->fd, EV_READ | EV_PERSIST,
@@ -185,7 +185,7 @@ conn_free(struct conn *c)
 {
     assert(c->state == CONN_DEAD);
     SSL_free(c->ssl);
-    directory_put(c->queue);
+    queue_cache_put(c->queue);
     bytes_fini(&c->rest);
     output_fini(&c->stream.out);
     mem_free(c);

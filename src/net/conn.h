@@ -18,9 +18,9 @@
 #include "protocol/protocol.h"
 
 enum conn_state {
-    CONN_SNIFF,    /* waits for the first byte, which shows whether TLS follows */
-    CONN_TLS,      /* handshake */
-    CONN_STRANGER, /* speaks its protocol, and has not logged in */
+    CONN_SNIFF,   /* waits for the first byte, which shows whether TLS follows */
+    CONN_TLS,     /* handshake */
+    CONN_PREAUTH, /* speaks its protocol, and has not logged in */
     CONN_OPEN,
     CONN_FLUSH,  /* the last bytes on their way; nothing is taken any more */
     CONN_LINGER, /* end of stream sent; reads and discards until the client's own */
@@ -31,12 +31,12 @@ enum conn_state {
 /* What a connection's timer went off for. */
 enum conn_due {
     CONN_DUE_NOTHING,
-    CONN_DUE_LAST_WORDS, /* FLUSH and LINGER are over */
-    CONN_DUE_LOGIN,      /* no-reply-timeout-secs */
-    CONN_DUE_MESSAGE,    /* message-timeout-secs */
-    CONN_DUE_STUCK,      /* half full, and nothing was taken for LIMIT_STUCK_WRITE_MS */
-    CONN_DUE_PROBE,      /* what came of conn_probe() */
-    CONN_DUE_PROTOCOL,   /* stream.due_ms */
+    CONN_DUE_CLOSE,    /* FLUSH and LINGER are over */
+    CONN_DUE_LOGIN,    /* no-reply-timeout-secs */
+    CONN_DUE_MESSAGE,  /* message-timeout-secs */
+    CONN_DUE_STUCK,    /* half full, and nothing was taken for LIMIT_STUCK_WRITE_MS */
+    CONN_DUE_PROBE,    /* what came of conn_probe() */
+    CONN_DUE_PROTOCOL, /* stream.due_ms */
 };
 
 struct conn {
@@ -45,12 +45,12 @@ struct conn {
     struct list_node in_ready;
     struct list_node in_dirty;
     struct list_node in_drained;
-    struct list_node in_line;
+    struct list_node in_wait_list;
     struct list_node in_long;
     struct list_node in_copies;
     struct list_node in_reply_waiters;
     struct worker *worker;
-    const struct net_door *door; /* where it came in */
+    const struct net_listener *listener; /* where it came in */
     struct stream stream; /* what its protocol sees; stream.state is NULL until TLS is
                              done, and from FLUSH on */
     SSL *ssl;             /* NULL in SNIFF, and without TLS */
@@ -75,21 +75,21 @@ struct conn {
     uint64_t ends_ms;    /* FLUSH, LINGER, broken: deadline */
     uint64_t probed_ms;  /* since when a sign of life is awaited; 0 = none is */
     struct admission_entry *admission; /* NULL from OPEN on */
-    struct directory_queue *queue;     /* the first that its protocol found, or NULL */
+    struct cached_queue *queue;        /* the first that its protocol found, or NULL */
     struct list logins;
 
     struct bytes
         rest; /* SNIFF: the header that requests TLS; later: what was read, and not
                           yet taken by the protocol */
     size_t shared_bytes;   /* of stream.unanswered_bytes, as counted in the share */
-    size_t stranger_bytes; /* as counted by strangers_hold() */
+    size_t preauth_bytes;  /* as counted by preauth_hold() */
     size_t reserved_bytes; /* for a long message that is not whole */
     size_t wanted_bytes;   /* in line: what there must be room for */
 
     size_t reserved_reply_bytes; /* in the output budget, for a reply on its way */
     struct backlog backlog;
-    size_t grown_bytes; /* of the last delivery, beyond what the broker has charged */
-    size_t weight;      /* as counted in the worker's share */
+    size_t grown_bytes;  /* of the last delivery, beyond what the broker has charged */
+    size_t output_bytes; /* as counted in the worker's share */
 
     uint64_t socket_read; /* as counted so far, see conn_account() */
     uint64_t socket_written;

@@ -12,19 +12,19 @@
 
 /* The rest is for the output that is made of the copies. */
 static bool
-has_room(const struct share *s)
+has_capacity(const struct thread_budget *s)
 {
-    return s->unread_bytes <= s->unread_most / 3 * 2;
+    return s->pending_output_bytes <= s->pending_output_max / 3 * 2;
 }
 
 bool
 conn_may_copy(struct conn *c)
 {
     struct worker *w = c->worker;
-    struct share *s = &w->share;
+    struct thread_budget *s = &w->budget;
     bool is_first = list_is_empty(&s->copies);
-    conn_weigh(c);
-    if (has_room(s) && (is_first || s->copier == c)) {
+    conn_update_output_bytes(c);
+    if (has_capacity(s) && (is_first || s->copier == c)) {
         s->copier = NULL; /* one for each time in line */
         return true;
     }
@@ -40,17 +40,17 @@ conn_may_copy(struct conn *c)
 struct conn *
 conn_next_copier(struct worker *w, bool has_time)
 {
-    struct share *s = &w->share;
+    struct thread_budget *s = &w->budget;
     uint64_t now_ms = worker_now_ms(w);
     s->copier = NULL;
     if (list_is_empty(&s->copies))
         return NULL;
     timers_set(&w->timers, &s->copy_timer, now_ms + LOOK_EVERY_MS);
-    if (has_room(s))
+    if (has_capacity(s))
         s->copied_ms = now_ms;
-    if (has_room(s) && has_time)
+    if (has_capacity(s) && has_time)
         s->copier = CONTAINER_OF(list_pop_front(&s->copies), struct conn, in_copies);
     else if (now_ms >= s->copied_ms + PATIENCE_MS)
-        conn_shed(w, s->unread_most / 2);
+        conn_evict(w, s->pending_output_max / 2);
     return s->copier;
 }

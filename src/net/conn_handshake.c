@@ -15,7 +15,7 @@
 #include <string.h>
 
 #define TLS_HANDSHAKE_BYTE 0x16
-#define HANDSHAKES_A_TURN  8
+#define HANDSHAKES_A_TICK  8
 #define SHORT_EVERY_MS     100
 
 /* Reads until c->rest has size bytes. False: not yet, or dropped. */
@@ -45,33 +45,33 @@ read_up_to(struct conn *c, size_t size)
 static bool
 may_come(struct worker *w)
 {
-    if (!atomic_load_explicit(&w->shared->is_memory_short, memory_order_relaxed))
+    if (!atomic_load_explicit(&w->shared->has_memory_pressure, memory_order_relaxed))
         return true;
     uint64_t now_ms = worker_now_ms(w);
-    if (now_ms < w->share.next_ms)
+    if (now_ms < w->budget.next_ms)
         return false;
-    w->share.next_ms = now_ms + SHORT_EVERY_MS;
+    w->budget.next_ms = now_ms + SHORT_EVERY_MS;
     return true;
 }
 
 static void
 begin_plain(struct conn *c)
 {
-    conn_advance(c, ADMISSION_ANSWERED);
+    conn_advance(c, ADMISSION_VALIDATED);
     if (!conn_open_protocol(c))
         return;
-    conn_set_state(c, CONN_STRANGER);
+    conn_set_state(c, CONN_PREAUTH);
     c->rest.is_secret = true;
     if (c->rest.size > 0) /* what might have been the header for TLS */
-        conn_take_rest(c);
+        conn_parse_rest(c);
 }
 
 static void
 begin_tls(struct conn *c)
 {
-    conn_advance(c, ADMISSION_HEARD);
-    c->ssl =
-        tls_accept(&c->worker->shared->tls, c->fd, &c->pace, c->door->asks_certificate);
+    conn_advance(c, ADMISSION_RECEIVED);
+    c->ssl = tls_accept(&c->worker->shared->tls, c->fd, &c->pace,
+                        c->listener->asks_certificate);
     if (c->ssl == NULL)
         conn_drop(c, "out of memory");
     else
@@ -97,7 +97,7 @@ refuse_plain(struct conn *c, uint8_t first)
     if (first < 'A' || first > 'Z')
         conn_drop(c, "not a TLS handshake");
     else if (conn_open_protocol(c))
-        conn_say_farewell(c, FAREWELL_NO_TLS);
+        conn_send_close(c, CLOSE_REASON_NO_TLS);
 }
 
 /* The first byte that is there, without taking it; -1: none, or dropped. */
@@ -119,20 +119,20 @@ conn_sniff(struct conn *c)
     int first = c->rest.size > 0 ? c->rest.data[0] : peek(c);
     if (first < 0)
         return;
-    struct slice header = c->door->protocol->tls_header;
+    struct slice header = c->listener->protocol->tls_header;
     bool may_upgrade = header.size > 0 && first == header.data[0];
     if (may_upgrade && !read_up_to(c, header.size))
         return;
     bool is_upgrade =
         may_upgrade && memcmp(c->rest.data, header.data, header.size) == 0;
-    bool is_wanted = c->door->is_plain || first == TLS_HANDSHAKE_BYTE || is_upgrade;
+    bool is_wanted = c->listener->is_plain || first == TLS_HANDSHAKE_BYTE || is_upgrade;
     if (!is_wanted)
         refuse_plain(c, (uint8_t)first);
     else if (!may_come(c->worker))
         conn_drop(c, "memory is short");
     else if (is_upgrade)
         upgrade(c, header);
-    else if (c->door->is_plain)
+    else if (c->listener->is_plain)
         begin_plain(c);
     else
         begin_tls(c);
@@ -147,7 +147,7 @@ shake_hands(struct conn *c)
     if (result == 1) {
         conn_want_write(c, false);
         if (c->state != CONN_DEAD && conn_open_protocol(c))
-            conn_set_state(c, CONN_STRANGER);
+            conn_set_state(c, CONN_PREAUTH);
         return;
     }
     switch (SSL_get_error(c->ssl, result)) {
@@ -167,12 +167,12 @@ shake_hands(struct conn *c)
 void
 conn_handshake(struct conn *c)
 {
-    if (c->worker->handshakes >= HANDSHAKES_A_TURN)
+    if (c->worker->handshakes >= HANDSHAKES_A_TICK)
         return;
     uint64_t written = c->socket_written;
     shake_hands(c);
     if (c->state == CONN_DEAD || c->socket_written == written)
         return;
     c->worker->handshakes++; /* a hello was answered: that is what costs */
-    conn_advance(c, ADMISSION_ANSWERED);
+    conn_advance(c, ADMISSION_VALIDATED);
 }

@@ -17,14 +17,14 @@
 #define STILL_MS      250 /* who took nothing for so long goes first */
 
 void
-conn_weigh(struct conn *c)
+conn_update_output_bytes(struct conn *c)
 {
-    size_t weight = c->stream.state == NULL ? 0 : c->stream.kept_bytes;
+    size_t weight = c->stream.state == NULL ? 0 : c->stream.stored_bytes;
     if (c->is_blocked && c->state != CONN_DEAD)
         weight += BLOCKED_BYTES + output_memory_bytes(&c->stream.out) +
                   c->backlog.memory_bytes;
-    c->worker->share.unread_bytes += weight - c->weight;
-    c->weight = weight;
+    c->worker->budget.pending_output_bytes += weight - c->output_bytes;
+    c->output_bytes = weight;
 }
 
 void
@@ -32,7 +32,8 @@ conn_drop_slow(struct conn *c, const char *reason)
 {
     c->worker->counts.dropped_slow_total++;
     log_limited(LOG_INFO, "client.slow", "conn=%llu unsent=%zu reason=%s",
-                (unsigned long long)c->stream.number, conn_untaken_bytes(c), reason);
+                (unsigned long long)c->stream.number, conn_pending_output_bytes(c),
+                reason);
     conn_drop(c, "reads too slowly");
 }
 
@@ -40,39 +41,39 @@ conn_drop_slow(struct conn *c, const char *reason)
 static size_t
 heaviest(const struct worker *w, uint64_t since_ms)
 {
-    size_t most = 0;
+    size_t max = 0;
     LIST_FOREACH (node, &w->conns) {
         const struct conn *c = CONTAINER_OF(node, const struct conn, in_conns);
-        if (c->taken_ms <= since_ms && c->weight > most)
-            most = c->weight;
+        if (c->taken_ms <= since_ms && c->output_bytes > max)
+            max = c->output_bytes;
     }
-    return most;
+    return max;
 }
 
 /* All that hold at least half as much as the largest count as equal: a round looks at
  * every connection, so it is to drop many. */
 static void
-drop_heavy(struct worker *w, uint64_t most_bytes, size_t least, uint64_t since_ms)
+drop_heavy(struct worker *w, uint64_t max_bytes, size_t min, uint64_t since_ms)
 {
     LIST_FOREACH_SAFE (node, &w->conns) {
         struct conn *c = CONTAINER_OF(node, struct conn, in_conns);
-        if (w->share.unread_bytes <= most_bytes)
+        if (w->budget.pending_output_bytes <= max_bytes)
             return;
-        if (c->taken_ms <= since_ms && c->weight >= least)
+        if (c->taken_ms <= since_ms && c->output_bytes >= min)
             conn_drop_slow(c, "\"the memory for unread output is used up, closing the "
                               "largest\"");
     }
 }
 
 void
-conn_shed(struct worker *w, uint64_t most_bytes)
+conn_evict(struct worker *w, uint64_t max_bytes)
 {
     uint64_t now_ms = worker_now_ms(w);
     uint64_t since_ms = now_ms > STILL_MS ? now_ms - STILL_MS : 0;
-    while (w->share.unread_bytes > most_bytes) { /* bound: connections */
-        size_t most = heaviest(w, since_ms);
-        if (most > 0)
-            drop_heavy(w, most_bytes, most / 2 + 1, since_ms);
+    while (w->budget.pending_output_bytes > max_bytes) { /* bound: connections */
+        size_t max = heaviest(w, since_ms);
+        if (max > 0)
+            drop_heavy(w, max_bytes, max / 2 + 1, since_ms);
         else if (since_ms < now_ms)
             since_ms = now_ms; /* none stands still: then those that are slow */
         else

@@ -12,7 +12,7 @@
 bool
 conn_may_hold(struct conn *c)
 {
-    if (c->state != CONN_STRANGER || c->login_ms != 0)
+    if (c->state != CONN_PREAUTH || c->login_ms != 0)
         return true; /* from its login on that is what counts */
     return conn_hold(c, c->rest.capacity + c->stream.partial.held_bytes);
 }

@@ -18,7 +18,7 @@
 static struct stream *
 stream_of(struct conn *c)
 {
-    if (c->worker->turn.now_ms == 0)
+    if (c->worker->tick.now_ms == 0)
         (void)worker_now_ms(c->worker);
     return &c->stream;
 }
@@ -28,16 +28,16 @@ static void
 act_on(struct conn *c, uint64_t start)
 {
     struct stream *s = &c->stream;
-    if (s->unanswered_bytes != c->shared_bytes)
-        conn_share_unanswered(c);
-    if (s->is_known && c->state == CONN_STRANGER)
+    if (s->pending_bytes != c->shared_bytes)
+        conn_account_pending(c);
+    if (s->is_authenticated && c->state == CONN_PREAUTH)
         conn_set_state(c, CONN_OPEN);
     if (s->large_reply_bytes != 0)
         conn_request_reservation(c);
     else if (c->reserved_reply_bytes != 0)
         conn_end_reservation(c);
-    if (s->kept_bytes + c->weight > 0)
-        conn_weigh(c);
+    if (s->stored_bytes + c->output_bytes > 0)
+        conn_update_output_bytes(c);
     if (output_end(&s->out) != start)
         conn_after_append(c, start);
     if (c->state >= CONN_FLUSH)
@@ -46,11 +46,11 @@ act_on(struct conn *c, uint64_t start)
         conn_finish(c, s->ending);
         return;
     }
-    if (s->has_said_all)
+    if (s->is_input_closed)
         conn_want_read(c, false);
     else if (c->is_stalled && conn_is_drained(c))
         conn_mark_ready(c);
-    if (s->due_ms <= s->turn->now_ms)
+    if (s->due_ms <= s->tick->now_ms)
         conn_mark_dirty(c);
     else if (s->due_ms < c->timer.node.at && c->state != CONN_DEAD)
         conn_set_deadline(c);
@@ -59,24 +59,24 @@ act_on(struct conn *c, uint64_t start)
 bool
 conn_open_protocol(struct conn *c)
 {
-    c->stream.state = c->door->protocol->open(&c->stream);
+    c->stream.state = c->listener->protocol->open(&c->stream);
     if (c->stream.state == NULL)
         conn_drop(c, "out of memory");
     return c->stream.state != NULL;
 }
 
 size_t
-conn_take(struct conn *c, uint8_t *data, size_t size)
+conn_parse(struct conn *c, uint8_t *data, size_t size)
 {
     struct stream *s = stream_of(c);
     uint64_t start = output_end(&s->out);
     uint64_t since_ms = s->partial.since_ms;
-    uint32_t unanswered = s->unanswered_requests;
-    size_t used = c->door->protocol->take(s, data, size);
-    bool is_another = s->unanswered_requests != unanswered ||
-                      s->partial.most_bytes > c->reserved_bytes;
-    if (s->partial.most_bytes == 0 || (is_another && !s->partial.goes_on))
-        conn_give_back(c); /* what was long is given up, or counts as a request */
+    uint32_t pending = s->pending_requests;
+    size_t used = c->listener->protocol->parse(s, data, size);
+    bool is_another =
+        s->pending_requests != pending || s->partial.max_bytes > c->reserved_bytes;
+    if (s->partial.max_bytes == 0 || (is_another && !s->partial.continues))
+        conn_release_input(c); /* what was long is given up, or counts as a request */
     act_on(c, start);
     if (s->partial.since_ms != since_ms && conn_is_reading(c))
         conn_set_deadline(c);
@@ -84,34 +84,34 @@ conn_take(struct conn *c, uint8_t *data, size_t size)
 }
 
 void
-conn_give(struct conn *c, struct parcel *parcel)
+conn_deliver(struct conn *c, struct rpc_msg *rpc)
 {
     struct stream *s = stream_of(c);
     uint64_t start = output_end(&s->out);
-    size_t charge = parcel->kind == PARCEL_DELIVERY
-                        ? CONTAINER_OF(parcel, struct delivery, parcel)->charge_bytes
+    size_t charge = rpc->kind == RPC_DELIVERY
+                        ? CONTAINER_OF(rpc, struct delivery, rpc)->charge_bytes
                         : SIZE_MAX;
-    c->door->protocol->give(s, parcel);
+    c->listener->protocol->deliver(s, rpc);
     if (output_end(&s->out) - start > charge)
         c->grown_bytes = output_end(&s->out) - start - charge;
     act_on(c, start);
 }
 
 void
-conn_turn(struct conn *c)
+conn_tick(struct conn *c)
 {
     struct stream *s = stream_of(c);
-    if (s->state == NULL || s->due_ms > s->turn->now_ms)
+    if (s->state == NULL || s->due_ms > s->tick->now_ms)
         return;
     uint64_t start = output_end(&s->out);
-    c->door->protocol->turn(s);
+    c->listener->protocol->tick(s);
     act_on(c, start);
 }
 
 void
-conn_say_farewell(struct conn *c, enum farewell why)
+conn_send_close(struct conn *c, enum close_reason reason)
 {
-    c->door->protocol->end(stream_of(c), why);
+    c->listener->protocol->end(stream_of(c), reason);
     enum ending ending = c->stream.ending;
     conn_finish(c, ending == ENDING_NONE ? ENDING_SILENT : ending);
 }
@@ -121,14 +121,14 @@ conn_probe(struct conn *c)
 {
     if (c->state != CONN_OPEN || c->probed_ms != 0)
         return;
-    struct parcel *probe = mem_try_calloc(1, sizeof(*probe));
+    struct rpc_msg *probe = mem_try_calloc(1, sizeof(*probe));
     if (probe == NULL)
         return;
-    probe->kind = PARCEL_PROBE;
+    probe->kind = RPC_PROBE;
     probe->conn = c->stream.number;
     uint64_t start = output_end(&c->stream.out);
     c->probed_ms = worker_now_ms(c->worker);
-    conn_give(c, probe);
+    conn_deliver(c, probe);
     if (output_end(&c->stream.out) == start)
         c->probed_ms = 0; /* the protocol has no question that a client must answer */
     if (c->state != CONN_DEAD)
@@ -141,7 +141,7 @@ conn_flush_all(struct worker *w)
     struct list_node *node;
     while ((node = list_first(&w->dirty)) != NULL) {
         struct conn *c = CONTAINER_OF(node, struct conn, in_dirty);
-        conn_turn(c);
+        conn_tick(c);
         conn_flush(c); /* takes it out */
     }
     w->fresh_bytes = 0;
@@ -150,7 +150,7 @@ conn_flush_all(struct worker *w)
 /* --- What it may ask --- */
 
 static void
-join(struct conn *c, struct directory_queue *q)
+join(struct conn *c, struct cached_queue *q)
 {
     /* What came and went before the queue was known is its as well. */
     conn_account(c);
@@ -158,7 +158,7 @@ join(struct conn *c, struct directory_queue *q)
     c->stream.max_message_bytes = &q->max_message_bytes;
     atomic_fetch_add(&q->received_bytes, c->socket_read);
     atomic_fetch_add(&q->sent_bytes, c->socket_written);
-    conn_advance(c, ADMISSION_INTRODUCED);
+    conn_advance(c, ADMISSION_AWAITING_LOGIN);
     conn_set_deadline(c);
 }
 
@@ -166,17 +166,17 @@ static enum status
 find_queue(struct stream *s, struct slice name, uint32_t *ret_number)
 {
     struct conn *c = CONTAINER_OF(s, struct conn, stream);
-    struct directory_queue *q = directory_find(&c->worker->shared->directory, name);
+    struct cached_queue *q = queue_cache_find(&c->worker->shared->queue_cache, name);
     if (q == NULL)
         return ST_NOTFOUND;
     /* When every slot is in use the core would refuse its login. */
-    uint32_t most = limit_load(&q->max_connections);
-    bool is_full = most != 0 && limit_load(&q->connections) >= most;
+    uint32_t max = limit_load(&q->max_connections);
+    bool is_full = max != 0 && limit_load(&q->connections) >= max;
     *ret_number = q->number;
     if (c->queue == NULL && !is_full)
         join(c, q);
     else
-        directory_put(q);
+        queue_cache_put(q);
     return is_full ? ST_AGAIN : ST_OK;
 }
 
@@ -186,11 +186,11 @@ log_in(struct stream *s, struct request *r)
     struct conn *c = CONTAINER_OF(s, struct conn, stream);
     struct login *login = mem_try_calloc(1, sizeof(*login));
     if (login == NULL) {
-        parcel_free(&r->parcel);
+        rpc_free(&r->rpc);
         return NULL;
     }
-    login->account.parcel.kind = PARCEL_CLOSED;
-    login->account.parcel.conn = r->parcel.conn;
+    login->account.rpc.kind = RPC_CLOSED;
+    login->account.rpc.conn = r->rpc.conn;
     list_push_back(&c->logins, &login->in_conn);
     if (c->admission != NULL)
         admission_copy_key(c->admission, c->source);
@@ -199,7 +199,8 @@ log_in(struct stream *s, struct request *r)
     if (c->login_ms == 0)
         c->login_ms = worker_now_ms(c->worker);
     /* A stranger's bytes count with its address. */
-    stream_ask(s, r, s->is_known ? sizeof(*r->login) : 0, LOGIN_REPLY_BYTES);
+    stream_send_request(s, r, s->is_authenticated ? sizeof(*r->login) : 0,
+                        LOGIN_REPLY_BYTES);
     return login;
 }
 
@@ -209,7 +210,7 @@ log_out(struct stream *s, struct login *login)
     struct conn *c = CONTAINER_OF(s, struct conn, stream);
     output_forget_login(&s->out, login);
     list_remove(&login->in_conn);
-    worker_send(c->worker, &login->account.parcel);
+    worker_send(c->worker, &login->account.rpc);
 }
 
 static struct slice
@@ -225,10 +226,10 @@ may_copy(struct stream *s)
     return conn_may_copy(CONTAINER_OF(s, struct conn, stream));
 }
 
-const struct stream_calls *
+const struct stream_ops *
 conn_calls(void)
 {
-    static const struct stream_calls calls = {find_queue, log_in, log_out, peer_name,
-                                              may_copy};
+    static const struct stream_ops calls = {find_queue, log_in, log_out, peer_name,
+                                            may_copy};
     return &calls;
 }

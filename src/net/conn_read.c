@@ -15,11 +15,11 @@
 #include <openssl/err.h>
 #include <string.h>
 
-#define READS_A_TURN    4    /* of WORKER_BUFFER_BYTES at most */
+#define READS_A_TICK    4    /* of WORKER_BUFFER_BYTES at most */
 #define RECORDS_A_READ  256  /* each costs its decryption, however little it holds */
 #define LITTLE_BYTES    8192 /* far less than one read of the socket takes */
-#define TURN_MOST_BYTES (4u << 20) /* of all connections; then each has one record */
-#define DISCARDS_A_TURN 8
+#define TICK_MAX_BYTES  (4u << 20) /* of all connections; then each has one record */
+#define DISCARDS_A_TICK 8
 #define END_OF_STREAM   "end of stream"
 
 /* --- Back-pressure --- */
@@ -54,13 +54,13 @@ feed(struct conn *c, uint8_t *data, size_t size)
     size_t at = 0;
     size_t used = 1;
     while (conn_is_reading(c)) {
-        if (conn_is_over(c)) {
+        if (conn_is_over_limit(c)) {
             stall(c);
             break;
         }
         if (used == 0 || at == size)
             break;
-        used = conn_take(c, data + at, size - at);
+        used = conn_parse(c, data + at, size - at);
         at += used;
     }
     return at;
@@ -97,7 +97,7 @@ take(struct conn *c, uint8_t *data, size_t size)
 }
 
 void
-conn_take_rest(struct conn *c)
+conn_parse_rest(struct conn *c)
 {
     take(c, NULL, 0);
 }
@@ -157,7 +157,7 @@ has_pending(const struct conn *c)
 static bool
 has_read_much(const struct worker *w)
 {
-    return w->counts.received_bytes_total - w->share.received_before >= TURN_MOST_BYTES;
+    return w->counts.received_bytes_total - w->budget.received_before >= TICK_MAX_BYTES;
 }
 
 /* Fills the worker's buffer. ret_is_empty: there was no more. */
@@ -165,10 +165,10 @@ static size_t
 fill(struct conn *c, bool *ret_is_empty, const char **ret_end)
 {
     size_t size = 0;
-    unsigned most = share_is_free(&c->worker->share) && !has_read_much(c->worker)
-                        ? RECORDS_A_READ
-                        : 1;
-    for (unsigned i = 0; i < most && size + OUTPUT_RECORD_BYTES <= WORKER_BUFFER_BYTES;
+    unsigned max = budget_is_free(&c->worker->budget) && !has_read_much(c->worker)
+                       ? RECORDS_A_READ
+                       : 1;
+    for (unsigned i = 0; i < max && size + OUTPUT_RECORD_BYTES <= WORKER_BUFFER_BYTES;
          i++) {
         size_t got =
             read_record(c, c->worker->buffer + size, OUTPUT_RECORD_BYTES, ret_end);
@@ -188,7 +188,7 @@ fill(struct conn *c, bool *ret_is_empty, const char **ret_end)
 static void
 end_of_input(struct conn *c, const char *cause)
 {
-    if (c->state >= CONN_FLUSH || c->stream.has_said_all ||
+    if (c->state >= CONN_FLUSH || c->stream.is_input_closed ||
         ((c->stream.is_busy || c->stream.large_reply_bytes != 0) && c->is_stalled))
         return;
     if (c->is_stalled && c->rest.size > 0 && strcmp(cause, END_OF_STREAM) == 0)
@@ -205,12 +205,12 @@ conn_read(struct conn *c)
 {
     bool is_empty = false;
     const char *end = NULL;
-    for (unsigned i = 0; i < READS_A_TURN && !is_empty; i++) {
+    for (unsigned i = 0; i < READS_A_TICK && !is_empty; i++) {
         if (!conn_is_reading(c) || c->is_stalled)
             return;
-        if (!conn_has_place(c)) {
+        if (!conn_reserve_input(c)) {
             stall(c);
-            conn_queue_up(c);
+            conn_join_wait_list(c);
             return;
         }
         size_t size = fill(c, &is_empty, &end);
@@ -224,7 +224,7 @@ conn_read(struct conn *c)
             if (is_secret)
                 explicit_bzero(c->worker->buffer, size);
             if (!conn_may_hold(c))
-                conn_say_farewell(c, FAREWELL_NO_ROOM);
+                conn_send_close(c, CLOSE_REASON_NO_MEMORY);
         }
         if (end != NULL) {
             end_of_input(c, end);
@@ -237,9 +237,10 @@ conn_read(struct conn *c)
         conn_mark_ready(c); /* its turn comes again */
     /* What protocols keep may be many times what was read. Not at each excess: shedding
      * looks at all connections. */
-    const struct share *share = &c->worker->share;
-    if (share->unread_bytes - share->unread_bytes / 8 > share->unread_most)
-        conn_shed(c->worker, share->unread_most);
+    const struct thread_budget *budget = &c->worker->budget;
+    if (budget->pending_output_bytes - budget->pending_output_bytes / 8 >
+        budget->pending_output_max)
+        conn_evict(c->worker, budget->pending_output_max);
 }
 
 void
@@ -252,7 +253,7 @@ conn_resume(struct conn *c)
             return;
         end_stall(c);
         if (conn_is_reading(c) && c->rest.size > 0)
-            conn_take_rest(c);
+            conn_parse_rest(c);
     }
     if (conn_is_reading(c) && !c->is_stalled)
         conn_read(c);
@@ -261,7 +262,7 @@ conn_resume(struct conn *c)
 void
 conn_discard(struct conn *c)
 {
-    for (unsigned i = 0; i < DISCARDS_A_TURN; i++) {
+    for (unsigned i = 0; i < DISCARDS_A_TICK; i++) {
         ssize_t got = recv(c->fd, c->worker->buffer, WORKER_BUFFER_BYTES, 0);
         if (got > 0) {
             c->worker->counts.received_bytes_total += (uint64_t)got;

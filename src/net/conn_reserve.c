@@ -20,32 +20,32 @@ void
 conn_request_reservation(struct conn *c)
 {
     if (c->stream.large_request != NULL && !list_is_linked(&c->in_reply_waiters) &&
-        !conn_is_clogged(c))
-        list_push_back(&c->worker->share.reply_waiters, &c->in_reply_waiters);
+        !conn_is_congested(c))
+        list_push_back(&c->worker->budget.reply_waiters, &c->in_reply_waiters);
 }
 
 /* A single reply always fits, so that a small budget cannot block it forever. */
 static bool
-can_reserve(const struct share *s, size_t size_bytes)
+can_reserve(const struct thread_budget *s, size_t size_bytes)
 {
-    return s->reserved_reply_bytes == 0 ||
-           s->reserved_reply_bytes + size_bytes <= s->unread_most / BUDGET_DIVISOR;
+    return s->reserved_reply_bytes == 0 || s->reserved_reply_bytes + size_bytes <=
+                                               s->pending_output_max / BUDGET_DIVISOR;
 }
 
 void
 conn_grant_reservations(struct worker *w)
 {
-    struct share *s = &w->share;
+    struct thread_budget *s = &w->budget;
     LIST_FOREACH_SAFE (node, &s->reply_waiters) {
         struct conn *c = CONTAINER_OF(node, struct conn, in_reply_waiters);
         if (!can_reserve(s, c->stream.large_reply_bytes))
             return;
         list_remove(node);
-        if (conn_is_clogged(c))
+        if (conn_is_congested(c))
             continue; /* conn_flush() adds it again. */
         c->reserved_reply_bytes = c->stream.large_reply_bytes;
         s->reserved_reply_bytes += c->reserved_reply_bytes;
-        s->unread_bytes += c->reserved_reply_bytes;
+        s->pending_output_bytes += c->reserved_reply_bytes;
         worker_send(w, c->stream.large_request);
         c->stream.large_request = NULL;
     }
@@ -54,13 +54,13 @@ conn_grant_reservations(struct worker *w)
 void
 conn_end_reservation(struct conn *c)
 {
-    struct share *s = &c->worker->share;
+    struct thread_budget *s = &c->worker->budget;
     s->reserved_reply_bytes -= c->reserved_reply_bytes;
-    s->unread_bytes -= c->reserved_reply_bytes;
+    s->pending_output_bytes -= c->reserved_reply_bytes;
     c->reserved_reply_bytes = 0;
     if (list_is_linked(&c->in_reply_waiters))
         list_remove(&c->in_reply_waiters);
     if (c->stream.large_request != NULL)
-        parcel_free(c->stream.large_request);
+        rpc_free(c->stream.large_request);
     c->stream.large_request = NULL;
 }

@@ -45,9 +45,9 @@
 static const unsigned allowed_from[CONN_STATE_COUNT] = {
     [CONN_SNIFF] = 0,
     [CONN_TLS] = BIT(CONN_SNIFF),
-    [CONN_STRANGER] = BIT(CONN_SNIFF) | BIT(CONN_TLS),
-    [CONN_OPEN] = BIT(CONN_STRANGER),
-    [CONN_FLUSH] = BIT(CONN_SNIFF) | BIT(CONN_STRANGER) | BIT(CONN_OPEN),
+    [CONN_PREAUTH] = BIT(CONN_SNIFF) | BIT(CONN_TLS),
+    [CONN_OPEN] = BIT(CONN_PREAUTH),
+    [CONN_FLUSH] = BIT(CONN_SNIFF) | BIT(CONN_PREAUTH) | BIT(CONN_OPEN),
     [CONN_LINGER] = BIT(CONN_FLUSH),
     [CONN_DEAD] = BIT(CONN_DEAD) - 1,
 };
@@ -127,21 +127,21 @@ earlier(uint64_t a, uint64_t b)
 static uint64_t
 login_deadline(const struct conn *c)
 {
-    const struct directory *d = &c->worker->shared->directory;
+    const struct queue_cache *d = &c->worker->shared->queue_cache;
     if (c->state >= CONN_OPEN)
         return UINT64_MAX;
     uint64_t secs = limit_load(c->queue == NULL ? &d->longest_login_secs
                                                 : &c->queue->login_timeout_secs);
     uint64_t at = c->accepted_ms + secs * MS_A_SECOND;
     /* A client that said all in time gets its answer, though that takes a while. */
-    uint64_t answer = c->login_ms + LIMIT_LOGIN_ANSWER_MS;
-    return c->login_ms != 0 && at < answer ? answer : at;
+    uint64_t reply = c->login_ms + LIMIT_LOGIN_REPLY_MS;
+    return c->login_ms != 0 && at < reply ? reply : at;
 }
 
 static bool
 is_half_full(const struct conn *c)
 {
-    return conn_untaken_bytes(c) > conn_max_unsent_bytes(c) / 2;
+    return conn_pending_output_bytes(c) > conn_max_unsent_bytes(c) / 2;
 }
 
 static uint64_t
@@ -188,12 +188,12 @@ conn_set_deadline(struct conn *c)
 }
 
 enum conn_due
-conn_what_is_due(const struct conn *c, uint64_t now_ms)
+conn_next_due(const struct conn *c, uint64_t now_ms)
 {
     if (next_deadline(c) > now_ms)
         return CONN_DUE_NOTHING;
     if (c->state == CONN_FLUSH || c->state == CONN_LINGER)
-        return CONN_DUE_LAST_WORDS;
+        return CONN_DUE_CLOSE;
     if (login_deadline(c) <= now_ms)
         return CONN_DUE_LOGIN;
     if (message_deadline(c) <= now_ms)
@@ -204,80 +204,77 @@ conn_what_is_due(const struct conn *c, uint64_t now_ms)
 }
 
 void
-conn_share_unanswered(struct conn *c)
+conn_account_pending(struct conn *c)
 {
-    c->worker->share.unanswered_bytes += c->stream.unanswered_bytes - c->shared_bytes;
-    c->shared_bytes = c->stream.unanswered_bytes;
+    c->worker->budget.pending_bytes += c->stream.pending_bytes - c->shared_bytes;
+    c->shared_bytes = c->stream.pending_bytes;
 }
 
 void
-conn_give_back(struct conn *c)
+conn_release_input(struct conn *c)
 {
     if (c->reserved_bytes == 0)
         return;
-    c->worker->share.unanswered_bytes -= c->reserved_bytes;
+    c->worker->budget.pending_bytes -= c->reserved_bytes;
     c->reserved_bytes = 0;
     list_remove(&c->in_long);
 }
 
 static bool
-is_in_turn(const struct conn *c)
+is_in_tick(const struct conn *c)
 {
-    return c->stream.unanswered_bytes == 0 || share_is_free(&c->worker->share);
+    return c->stream.pending_bytes == 0 || budget_is_free(&c->worker->budget);
 }
 
 bool
 conn_hold(struct conn *c, size_t size)
 {
     uint8_t source[LOGIN_SOURCE_BYTES];
-    if (c->admission == NULL ||
-        (size <= STRANGERS_FREE_BYTES && c->stranger_bytes == 0))
+    if (c->admission == NULL || (size <= PREAUTH_FREE_BYTES && c->preauth_bytes == 0))
         return true;
     admission_copy_key(c->admission, source);
-    return strangers_hold(&c->worker->shared->strangers, source, size,
-                          &c->stranger_bytes);
+    return preauth_hold(&c->worker->shared->preauth, source, size, &c->preauth_bytes);
 }
 
 /* What is to be sent, now or when the requests on their way are answered. */
 static size_t
 coming_bytes(const struct conn *c)
 {
-    return conn_untaken_bytes(c) + c->stream.expected_bytes;
+    return conn_pending_output_bytes(c) + c->stream.expected_bytes;
 }
 
 /* How much this connection may have unanswered; at least a little, so that each client
  * gets on when all of them together have their share. */
 static size_t
-unanswered_end(const struct conn *c)
+pending_end(const struct conn *c)
 {
-    const struct share *share = &c->worker->share;
-    uint64_t others = share->unanswered_bytes - c->stream.unanswered_bytes;
-    if (!list_is_empty(&share->line) || others > share->unanswered_most)
+    const struct thread_budget *budget = &c->worker->budget;
+    uint64_t others = budget->pending_bytes - c->stream.pending_bytes;
+    if (!list_is_empty(&budget->wait_list) || others > budget->pending_request_max)
         return 1;
-    uint64_t left = share->unanswered_most - others + 1;
-    return left < LIMIT_UNANSWERED_BYTES ? left : LIMIT_UNANSWERED_BYTES;
+    uint64_t left = budget->pending_request_max - others + 1;
+    return left < LIMIT_PENDING_BYTES ? left : LIMIT_PENDING_BYTES;
 }
 
 bool
-conn_is_over(struct conn *c)
+conn_is_over_limit(struct conn *c)
 {
-    size_t most = conn_max_unsent_bytes(c) / 2 + 1;
+    size_t max = conn_max_unsent_bytes(c) / 2 + 1;
     size_t grown = conn_unsent_bytes(c) - conn_charged_bytes(c);
     size_t waiting = c->backlog.output_bytes;
-    c->stream.coming_end = waiting < most ? most - waiting + grown : 0;
-    c->stream.unanswered_end = unanswered_end(c);
-    return !stream_may_ask(&c->stream);
+    c->stream.coming_end = waiting < max ? max - waiting + grown : 0;
+    c->stream.pending_end = pending_end(c);
+    return !stream_may_request(&c->stream);
 }
 
 bool
 conn_is_drained(const struct conn *c)
 {
     return !c->stream.is_busy && c->stream.large_reply_bytes == 0 &&
-           c->stream.unanswered_requests <=
-               LIMIT_UNANSWERED_REQUESTS / DRAINED_FRACTION &&
-           c->stream.unanswered_bytes <= LIMIT_UNANSWERED_BYTES / DRAINED_FRACTION &&
+           c->stream.pending_requests <= LIMIT_PENDING_REQUESTS / DRAINED_FRACTION &&
+           c->stream.pending_bytes <= LIMIT_PENDING_BYTES / DRAINED_FRACTION &&
            coming_bytes(c) <= conn_max_unsent_bytes(c) / 2 / DRAINED_FRACTION &&
-           is_in_turn(c);
+           is_in_tick(c);
 }
 
 void
@@ -311,8 +308,7 @@ conn_report_closed(struct conn *c)
         ; /* what left just before a write failed */
     struct list_node *node;
     while ((node = list_pop_front(&c->logins)) != NULL)
-        worker_send(c->worker,
-                    &CONTAINER_OF(node, struct login, in_conn)->account.parcel);
+        worker_send(c->worker, &CONTAINER_OF(node, struct login, in_conn)->account.rpc);
 }
 
 static void
@@ -328,12 +324,11 @@ count_close(struct conn *c, enum ending ending)
 static void
 forget_backlog(struct conn *c)
 {
-    for (struct mail *mail = c->backlog.parcels.first, *next; mail != NULL;
-         mail = next) {
+    for (struct mail *mail = c->backlog.rpcs.first, *next; mail != NULL; mail = next) {
         next = mail->next;
-        deliver_discard(c->worker, CONTAINER_OF(mail, struct parcel, mail));
+        deliver_discard(c->worker, CONTAINER_OF(mail, struct rpc_msg, mail));
     }
-    c->backlog.parcels = (struct mail_chain){NULL, NULL};
+    c->backlog.rpcs = (struct mail_list){NULL, NULL};
     c->backlog.output_bytes = c->backlog.memory_bytes = 0;
 }
 
@@ -341,12 +336,12 @@ forget_backlog(struct conn *c)
 static void
 forget_input(struct conn *c)
 {
-    conn_give_back(c);
+    conn_release_input(c);
     conn_end_reservation(c);
-    if (list_is_linked(&c->in_line))
-        list_remove(&c->in_line);
-    c->stream.unanswered_bytes = 0;
-    conn_share_unanswered(c);
+    if (list_is_linked(&c->in_wait_list))
+        list_remove(&c->in_wait_list);
+    c->stream.pending_bytes = 0;
+    conn_account_pending(c);
     (void)!conn_hold(c, 0); /* there is always room for less */
 }
 
@@ -354,7 +349,7 @@ static void
 close_protocol(struct conn *c)
 {
     if (c->stream.state != NULL)
-        c->door->protocol->close(&c->stream);
+        c->listener->protocol->close(&c->stream);
     c->stream.state = NULL;
 }
 
@@ -368,10 +363,10 @@ conn_finish(struct conn *c, enum ending ending)
                     "\"no memory for a request, closing\"");
         ending = ENDING_SILENT;
     }
-    if (c->stream.complaint != NULL)
+    if (c->stream.close_detail != NULL)
         log_limited(LOG_INFO, "client.rejected", "conn=%llu protocol=%s reason=%s",
-                    (unsigned long long)c->stream.number, log_quote(c->door->name),
-                    log_quote(c->stream.complaint));
+                    (unsigned long long)c->stream.number, log_quote(c->listener->name),
+                    log_quote(c->stream.close_detail));
     close_protocol(c);
     forget_backlog(c);
     forget_input(c);
@@ -427,6 +422,6 @@ conn_drop(struct conn *c, const char *cause)
     c->fd = -1;
     w->counts.open_clients--;
     forget_backlog(c);
-    w->share.unread_bytes -= c->weight;
-    c->weight = 0;
+    w->budget.pending_output_bytes -= c->output_bytes;
+    c->output_bytes = 0;
 }

@@ -17,7 +17,7 @@ void conn_handshake(struct conn *c);
 /* --- conn_read.c --- */
 
 void conn_read(struct conn *c);
-void conn_take_rest(struct conn *c); /* what was read, and not yet taken */
+void conn_parse_rest(struct conn *c); /* what was read, and not yet taken */
 /* For those of the worker's ready list: ends a stall if enough has drained, then what
  * was read but not taken, what TLS holds, and the socket. */
 void conn_resume(struct conn *c);
@@ -25,15 +25,15 @@ void conn_discard(struct conn *c); /* FLUSH, LINGER */
 
 /* --- conn_protocol.c --- */
 
-const struct stream_calls *conn_calls(void); /* what a protocol may ask of it */
-bool conn_open_protocol(struct conn *c);     /* false: dropped, no memory */
+const struct stream_ops *conn_calls(void); /* what a protocol may ask of it */
+bool conn_open_protocol(struct conn *c);   /* false: dropped, no memory */
 /* Returns how many bytes the protocol took. */
-size_t conn_take(struct conn *c, uint8_t *data, size_t size);
+size_t conn_parse(struct conn *c, uint8_t *data, size_t size);
 /* A parcel of the core's; takes it. */
-void conn_give(struct conn *c, struct parcel *parcel);
-void conn_turn(struct conn *c); /* if the protocol is due */
+void conn_deliver(struct conn *c, struct rpc_msg *rpc);
+void conn_tick(struct conn *c); /* if the protocol is due */
 /* Last words, then FLUSH. The protocol must be open. */
-void conn_say_farewell(struct conn *c, enum farewell why);
+void conn_send_close(struct conn *c, enum close_reason reason);
 /* Asks for a sign of life, and the end if nothing comes from the client within
  * LIMIT_PROBE_MS. */
 void conn_probe(struct conn *c);
@@ -42,13 +42,13 @@ void conn_flush_all(struct worker *w);
 
 /* --- conn_input_limit.c --- */
 
-void conn_line_init(struct worker *w);
+void conn_wait_list_init(struct worker *w);
 /* Whether c may go on with a message that is long and not whole. */
-bool conn_has_place(struct conn *c);
+bool conn_reserve_input(struct conn *c);
 /* Puts c, which is stalled, at the end of the line. */
-void conn_queue_up(struct conn *c);
+void conn_join_wait_list(struct conn *c);
 /* At the end of a turn: the first ones go on if there is room. */
-void conn_call_line(struct worker *w);
+void conn_wake_wait_list(struct worker *w);
 
 /* --- conn_copy.c --- */
 
@@ -75,9 +75,9 @@ void conn_check_login(struct conn *c, struct request *r);
 /* --- conn_output_limit.c --- */
 
 /* Counts again what c holds for a client that does not read. */
-void conn_weigh(struct conn *c);
-/* Drops those that hold most, until all hold no more than most_bytes. */
-void conn_shed(struct worker *w, uint64_t most_bytes);
+void conn_update_output_bytes(struct conn *c);
+/* Drops those that hold most, until all hold no more than max_bytes. */
+void conn_evict(struct worker *w, uint64_t max_bytes);
 /* Reads too slowly; reason for the log, quoted. */
 void conn_drop_slow(struct conn *c, const char *reason);
 
@@ -96,9 +96,9 @@ void conn_set_state(struct conn *c, enum conn_state state);
 /* It got on. Without memory it goes on counting as one that did not. */
 void conn_advance(struct conn *c, enum admission_phase phase);
 /* Counts the requests without an answer in the worker's share. */
-void conn_share_unanswered(struct conn *c);
+void conn_account_pending(struct conn *c);
 /* What it reserved for a long message is free again. */
-void conn_give_back(struct conn *c);
+void conn_release_input(struct conn *c);
 /* Counts what a stranger holds (net/preauth.h). False: there is no room. */
 bool conn_hold(struct conn *c, size_t size);
 /* FLUSH: what is in the output, then end of stream; nothing more is taken. */
@@ -114,10 +114,10 @@ void conn_mark_dirty(struct conn *c);
 void conn_mark_drained(struct conn *c); /* its backlog can go on */
 /* Sets the timer for the nearest deadline, unless it goes off before that. */
 void conn_set_deadline(struct conn *c);
-enum conn_due conn_what_is_due(const struct conn *c, uint64_t now_ms);
+enum conn_due conn_next_due(const struct conn *c, uint64_t now_ms);
 /* More than its share is unanswered, unsent, or to be sent: not to be read from. Else
  * the stream tells the protocol how much more there may be. */
-bool conn_is_over(struct conn *c);
+bool conn_is_over_limit(struct conn *c);
 /* Enough of it has gone to read again. */
 bool conn_is_drained(const struct conn *c);
 /* Counts bytes on the socket for the node and the queue: */
@@ -129,8 +129,8 @@ void conn_account(struct conn *c);
 static inline bool
 conn_is_reading(const struct conn *c)
 {
-    return (c->state == CONN_STRANGER || c->state == CONN_OPEN) &&
-           !c->stream.has_said_all;
+    return (c->state == CONN_PREAUTH || c->state == CONN_OPEN) &&
+           !c->stream.is_input_closed;
 }
 
 static inline size_t
@@ -149,14 +149,14 @@ conn_charged_bytes(const struct conn *c)
 
 /* With what waits to become output. */
 static inline size_t
-conn_untaken_bytes(const struct conn *c)
+conn_pending_output_bytes(const struct conn *c)
 {
     return conn_charged_bytes(c) + c->backlog.output_bytes;
 }
 
 /* The socket has a whole record to take before it needs more. */
 static inline bool
-conn_is_clogged(const struct conn *c)
+conn_is_congested(const struct conn *c)
 {
     return c->is_blocked && (c->stream.out.borrowed.blob != NULL ||
                              conn_unsent_bytes(c) >= OUTPUT_RECORD_BYTES);

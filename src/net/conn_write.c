@@ -33,12 +33,12 @@ report_progress(struct conn *c, struct login *login)
     struct signal *s = mem_try_calloc(1, sizeof(*s));
     if (s == NULL)
         return; /* with the next bytes, then */
-    s->parcel.kind = PARCEL_PROGRESS;
-    s->parcel.conn = login->account.parcel.conn;
+    s->rpc.kind = RPC_PROGRESS;
+    s->rpc.conn = login->account.rpc.conn;
     s->frames_sent = login->account.frames_sent;
     s->bytes_sent = login->account.bytes_sent;
     login->reported_bytes = s->bytes_sent;
-    worker_send(c->worker, &s->parcel);
+    worker_send(c->worker, &s->rpc);
 }
 
 /* Counts the deliveries that TLS has whole now. They come in runs for one login. */
@@ -63,7 +63,7 @@ static void
 fail(struct conn *c)
 {
     if (c->state != CONN_OPEN || !conn_is_reading(c) ||
-        conn_untaken_bytes(c) > OUTPUT_RECORD_BYTES) {
+        conn_pending_output_bytes(c) > OUTPUT_RECORD_BYTES) {
         conn_drop(c, "write failed");
     } else if (!c->is_broken) {
         c->is_broken = true;
@@ -117,22 +117,22 @@ static void
 write_out(struct conn *c)
 {
     uint64_t before = c->socket_written;
-    bool is_taking = true;
-    while (is_taking && conn_unsent_bytes(c) > 0) {
+    bool is_presettled = true;
+    while (is_presettled && conn_unsent_bytes(c) > 0) {
         struct slice record = output_next(&c->stream.out);
         size_t taken = write_record(c, record.data, record.size);
-        output_take(&c->stream.out, taken);
-        is_taking = taken > 0;
+        output_consume(&c->stream.out, taken);
+        is_presettled = taken > 0;
     }
     if (c->state == CONN_DEAD)
         return;
     conn_account(c);
-    if (is_taking || c->socket_written != before || !c->is_blocked)
+    if (is_presettled || c->socket_written != before || !c->is_blocked)
         c->taken_ms = worker_now_ms(c->worker);
     if (c->socket_written != before)
         c->stream.active_ms = worker_now_ms(c->worker);
-    c->is_blocked = !is_taking;
-    if (is_taking)
+    c->is_blocked = !is_presettled;
+    if (is_presettled)
         c->grown_bytes = 0;
     count_sent(c);
     output_compact(&c->stream.out);
@@ -174,8 +174,8 @@ conn_flush(struct conn *c)
     write_out(c);
     if (c->state == CONN_DEAD)
         return;
-    if (c->is_blocked || c->weight > 0)
-        conn_weigh(c);
+    if (c->is_blocked || c->output_bytes > 0)
+        conn_update_output_bytes(c);
     if (c->is_blocked) {
         conn_set_deadline(c);
     } else if (c->state == CONN_FLUSH) {
@@ -191,8 +191,8 @@ conn_flush(struct conn *c)
     if (c->is_stalled && conn_is_drained(c))
         conn_mark_ready(c);
     conn_request_reservation(c);
-    if ((c->backlog.parcels.first != NULL || c->stream.wants_room) &&
-        !conn_is_clogged(c))
+    if ((c->backlog.rpcs.first != NULL || c->stream.wants_output_space) &&
+        !conn_is_congested(c))
         conn_mark_drained(c);
 }
 
@@ -200,7 +200,7 @@ void
 conn_after_append(struct conn *c, uint64_t start)
 {
     if (c->is_blocked) {
-        conn_weigh(c);
+        conn_update_output_bytes(c);
         conn_set_deadline(c); /* it may be half full now */
     } else {
         conn_mark_dirty(c);

@@ -10,25 +10,25 @@
 
 enum control_kind {
     CONTROL_ARRIVAL, /* struct arrival: a connection was accepted for this thread */
-    CONTROL_ASKED,   /* connections that have to go: admission_run_asked() */
+    CONTROL_EVICT,   /* connections that have to go: admission_run_evictions() */
     CONTROL_SERVING, /* struct control_serving */
     CONTROL_LIMITS,  /* a time limit changed: set the deadlines again */
     CONTROL_DRAIN,   /* struct control_drain */
     CONTROL_STOP,    /* close everything and end */
 };
 
-struct control {
+struct worker_control {
     struct mail mail; /* first: a mail is a control */
     enum control_kind kind;
 };
 
 struct control_serving {
-    struct control control;
+    struct worker_control control;
     bool is_serving;
 };
 
 struct control_drain {
-    struct control control;
+    struct worker_control control;
     uint64_t drain_ms;
 };
 

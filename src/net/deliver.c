@@ -7,7 +7,7 @@
  * so does all that comes after them: a parcel refers to the body that all subscribers
  * share, output is a copy.
  *
- * Long messages wait there too when the thread has written TURN_MOST_BYTES in this
+ * Long messages wait there too when the thread has written TICK_MAX_BYTES in this
  * turn. Their connections go on in the next ones, one after the other, so that a
  * message of 1 MiB for hundreds of subscribers does not hold up everybody else. */
 #include "net/deliver.h"
@@ -18,10 +18,10 @@
 #include "base/mem.h"
 #include "rpc/api_request.h"
 
-#define FRESH_MOST_BYTES (4u << 20)
-#define TURN_MOST_BYTES  (8u << 20)
-#define COPIES_A_TURN    16
-#define MALLOC_BYTES     16 /* what an allocation takes beside what was asked for */
+#define FRESH_MAX_BYTES (4u << 20)
+#define TICK_MAX_BYTES  (8u << 20)
+#define COPIES_A_TICK   16
+#define MALLOC_BYTES    16 /* what an allocation takes beside what was asked for */
 
 static bool
 matches(const void *key, const struct map_node *node)
@@ -34,195 +34,194 @@ matches(const void *key, const struct map_node *node)
 static struct conn *
 find(struct worker *w, uint64_t client)
 {
-    uint64_t number = parcel_connection(client);
+    uint64_t number = rpc_connection(client);
     struct map_node *node =
         map_find(&w->by_number, map_hash_u64(number), &number, matches);
     if (node == NULL)
         return NULL;
     struct conn *c = CONTAINER_OF(node, struct conn, in_map);
-    return c->state == CONN_STRANGER || c->state == CONN_OPEN ? c : NULL;
+    return c->state == CONN_PREAUTH || c->state == CONN_OPEN ? c : NULL;
 }
 
 static void
 reply(struct conn *c, struct request *r)
 {
     stream_count_reply(&c->stream, r->charged_bytes, r->expected_bytes);
-    conn_give(c, &r->parcel);
+    conn_deliver(c, &r->rpc);
 }
 
 /* Of messages that the protocol will write in another form than they are kept in. */
 static size_t
-bytes_to_convert(const struct conn *c, const struct parcel *parcel)
+bytes_to_convert(const struct conn *c, const struct rpc_msg *rpc)
 {
-    if (parcel->kind == PARCEL_CALL)
-        return call_received_bytes(CONTAINER_OF(parcel, const struct call, parcel));
-    if (parcel->kind != PARCEL_DELIVERY || c->door->protocol->keeps_deliveries)
+    if (rpc->kind == RPC_API_REQUEST)
+        return api_request_received_bytes(
+            CONTAINER_OF(rpc, const struct api_request, rpc));
+    if (rpc->kind != RPC_DELIVERY || c->listener->protocol->keeps_deliveries)
         return 0;
-    return delivery_foreign_bytes(CONTAINER_OF(parcel, const struct delivery, parcel));
+    return delivery_foreign_bytes(CONTAINER_OF(rpc, const struct delivery, rpc));
 }
 
 /* The answer to a call does not wait: its leases run. */
 static bool
-waits_for_copy(struct conn *c, const struct parcel *parcel)
+waits_for_copy(struct conn *c, const struct rpc_msg *rpc)
 {
-    return parcel->kind == PARCEL_DELIVERY &&
-           bytes_to_convert(c, parcel) >= STREAM_LONG_BYTES && !conn_may_copy(c);
+    return rpc->kind == RPC_DELIVERY && bytes_to_convert(c, rpc) >= STREAM_LONG_BYTES &&
+           !conn_may_copy(c);
 }
 
 /* Takes it. */
 static void
-deliver(struct conn *c, struct parcel *parcel)
+deliver(struct conn *c, struct rpc_msg *rpc)
 {
-    if (parcel->kind <= PARCEL_REFUSED) {
-        reply(c, CONTAINER_OF(parcel, struct request, parcel));
-    } else if (parcel->kind == PARCEL_DELIVERY && c->state != CONN_OPEN) {
+    if (rpc->kind <= RPC_REFUSED) {
+        reply(c, CONTAINER_OF(rpc, struct request, rpc));
+    } else if (rpc->kind == RPC_DELIVERY && c->state != CONN_OPEN) {
         /* Before its login was answered: the core never does. */
         log_limited(LOG_ERROR, "client.order", "conn=%llu reason=%s",
                     (unsigned long long)c->stream.number,
                     "\"delivery before login, closing\"");
         conn_drop(c, "delivery before login");
-        parcel_free(parcel);
-    } else if (parcel->kind == PARCEL_PROBE) {
+        rpc_free(rpc);
+    } else if (rpc->kind == RPC_PROBE) {
         conn_probe(c);
-        parcel_free(parcel);
+        rpc_free(rpc);
     } else {
-        bool is_answer = parcel->kind == PARCEL_CALL;
-        size_t converted = bytes_to_convert(c, parcel);
+        bool is_reply = rpc->kind == RPC_API_REQUEST;
+        size_t converted = bytes_to_convert(c, rpc);
         uint64_t start = output_end(&c->stream.out);
-        conn_give(c, parcel);
+        conn_deliver(c, rpc);
         /* That is work, also when little comes of it, or the socket takes none. */
-        if (is_answer || converted > 0)
-            c->worker->share.converted_bytes +=
+        if (is_reply || converted > 0)
+            c->worker->budget.converted_bytes +=
                 converted + output_end(&c->stream.out) - start;
-        if (is_answer && c->is_stalled && conn_is_drained(c))
+        if (is_reply && c->is_stalled && conn_is_drained(c))
             conn_mark_ready(c);
     }
 }
 
 static bool
-has_body(const struct parcel *parcel)
+has_body(const struct rpc_msg *rpc)
 {
-    return parcel->kind == PARCEL_DELIVERY ||
-           (parcel->kind == PARCEL_ADMIN &&
-            CONTAINER_OF(parcel, const struct request, parcel)->reply.shape ==
-                REPLY_MESSAGE);
+    return rpc->kind == RPC_DELIVERY ||
+           (rpc->kind == RPC_ADMIN &&
+            CONTAINER_OF(rpc, const struct request, rpc)->reply.shape == REPLY_MESSAGE);
 }
 
 bool
-deliver_is_enough(const struct worker *w)
+deliver_is_over_budget(const struct worker *w)
 {
-    return w->counts.sent_bytes_total - w->share.sent_before >= TURN_MOST_BYTES ||
-           w->share.converted_bytes >= TURN_MOST_BYTES;
+    return w->counts.sent_bytes_total - w->budget.sent_before >= TICK_MAX_BYTES ||
+           w->budget.converted_bytes >= TICK_MAX_BYTES;
 }
 
 static bool
-is_long(const struct parcel *parcel)
+is_long(const struct rpc_msg *rpc)
 {
-    if (parcel->kind == PARCEL_CALL)
-        return call_received_bytes(CONTAINER_OF(parcel, const struct call, parcel)) >=
-               STREAM_LONG_BYTES;
-    return parcel->kind == PARCEL_DELIVERY &&
-           CONTAINER_OF(parcel, const struct delivery, parcel)->fields.body_size >=
+    if (rpc->kind == RPC_API_REQUEST)
+        return api_request_received_bytes(CONTAINER_OF(rpc, const struct api_request,
+                                                       rpc)) >= STREAM_LONG_BYTES;
+    return rpc->kind == RPC_DELIVERY &&
+           CONTAINER_OF(rpc, const struct delivery, rpc)->fields.body_size >=
                STREAM_LONG_BYTES;
 }
 
 static bool
-must_wait(struct conn *c, const struct parcel *parcel)
+must_wait(struct conn *c, const struct rpc_msg *rpc)
 {
-    if (parcel->kind == PARCEL_PROBE || parcel->kind == PARCEL_CLOSE)
+    if (rpc->kind == RPC_PROBE || rpc->kind == RPC_CLOSE)
         return false; /* they are for those that take nothing */
-    if (c->door->protocol->keeps_deliveries)
+    if (c->listener->protocol->keeps_deliveries)
         return false;
-    return c->backlog.parcels.first != NULL ||
-           (conn_is_clogged(c) && has_body(parcel)) ||
-           (is_long(parcel) &&
-            (deliver_is_enough(c->worker) || waits_for_copy(c, parcel)));
+    return c->backlog.rpcs.first != NULL || (conn_is_congested(c) && has_body(rpc)) ||
+           (is_long(rpc) &&
+            (deliver_is_over_budget(c->worker) || waits_for_copy(c, rpc)));
 }
 
 static size_t
-memory_of(const struct parcel *parcel)
+memory_of(const struct rpc_msg *rpc)
 {
-    if (parcel->kind == PARCEL_CALL)
-        return sizeof(struct call) + MALLOC_BYTES;
-    if (parcel->kind > PARCEL_REFUSED)
+    if (rpc->kind == RPC_API_REQUEST)
+        return sizeof(struct api_request) + MALLOC_BYTES;
+    if (rpc->kind > RPC_REFUSED)
         return sizeof(struct delivery) + MALLOC_BYTES; /* the largest of the others */
-    const struct request *r = CONTAINER_OF(parcel, const struct request, parcel);
+    const struct request *r = CONTAINER_OF(rpc, const struct request, rpc);
     size_t size = sizeof(*r) + MALLOC_BYTES + r->context_size;
-    if (parcel->kind == PARCEL_ADMIN)
+    if (rpc->kind == RPC_ADMIN)
         size += sizeof(*r->admin) + r->expected_bytes;
     return size;
 }
 
 /* About how much output it will be; that of a request is in expected_bytes already. */
 static size_t
-output_bytes_of(const struct parcel *parcel)
+output_bytes_of(const struct rpc_msg *rpc)
 {
-    return parcel->kind == PARCEL_DELIVERY
-               ? CONTAINER_OF(parcel, const struct delivery, parcel)->charge_bytes
+    return rpc->kind == RPC_DELIVERY
+               ? CONTAINER_OF(rpc, const struct delivery, rpc)->charge_bytes
                : 0;
 }
 
-static struct parcel *
+static struct rpc_msg *
 take_off(struct conn *c)
 {
-    struct mail *mail = c->backlog.parcels.first;
-    struct parcel *parcel = CONTAINER_OF(mail, struct parcel, mail);
-    c->backlog.parcels.first = mail->next;
+    struct mail *mail = c->backlog.rpcs.first;
+    struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
+    c->backlog.rpcs.first = mail->next;
     if (mail->next == NULL)
-        c->backlog.parcels.last = NULL;
-    c->backlog.memory_bytes -= memory_of(parcel);
-    c->backlog.output_bytes -= output_bytes_of(parcel);
-    return parcel;
+        c->backlog.rpcs.last = NULL;
+    c->backlog.memory_bytes -= memory_of(rpc);
+    c->backlog.output_bytes -= output_bytes_of(rpc);
+    return rpc;
 }
 
 /* Any one message may be longer, if the backlog is empty. */
 static bool
 is_too_much(const struct conn *c)
 {
-    return c->backlog.parcels.first != NULL &&
-           conn_untaken_bytes(c) > conn_max_unsent_bytes(c);
+    return c->backlog.rpcs.first != NULL &&
+           conn_pending_output_bytes(c) > conn_max_unsent_bytes(c);
 }
 
 /* As much of it as the socket takes. */
 static void
 deliver_backlog(struct conn *c)
 {
-    while (c->backlog.parcels.first != NULL && !conn_is_clogged(c)) {
-        if (!is_too_much(c) && waits_for_copy(c, CONTAINER_OF(c->backlog.parcels.first,
-                                                              struct parcel, mail)))
+    while (c->backlog.rpcs.first != NULL && !conn_is_congested(c)) {
+        if (!is_too_much(c) && waits_for_copy(c, CONTAINER_OF(c->backlog.rpcs.first,
+                                                              struct rpc_msg, mail)))
             break;
         deliver(c, take_off(c)); /* one that ends the connection frees the rest */
     }
-    if (c->stream.wants_room && !conn_is_clogged(c)) {
+    if (c->stream.wants_output_space && !conn_is_congested(c)) {
         c->stream.due_ms = 0;
-        conn_turn(c);
+        conn_tick(c);
     }
-    conn_weigh(c);
+    conn_update_output_bytes(c);
 }
 
 /* The core has answered: from here on the request counts as what it will be sent. */
 static void
 forget_bytes(struct conn *c, struct request *r)
 {
-    assert(r->charged_bytes <= c->stream.unanswered_bytes);
-    c->stream.unanswered_bytes -= r->charged_bytes;
+    assert(r->charged_bytes <= c->stream.pending_bytes);
+    c->stream.pending_bytes -= r->charged_bytes;
     r->charged_bytes = 0;
-    conn_share_unanswered(c);
+    conn_account_pending(c);
     if (r->expected_bytes >= STREAM_LARGE_REPLY_BYTES)
         conn_end_reservation(c); /* The backlog counts the reply from here on. */
 }
 
 /* Takes it. */
 static void
-put_off(struct conn *c, struct parcel *parcel)
+put_off(struct conn *c, struct rpc_msg *rpc)
 {
-    if (parcel->kind <= PARCEL_REFUSED)
-        forget_bytes(c, CONTAINER_OF(parcel, struct request, parcel));
-    mail_chain_add(&c->backlog.parcels, &parcel->mail);
-    c->backlog.memory_bytes += memory_of(parcel);
-    c->backlog.output_bytes += output_bytes_of(parcel);
-    conn_weigh(c);
-    if (!conn_is_clogged(c))
+    if (rpc->kind <= RPC_REFUSED)
+        forget_bytes(c, CONTAINER_OF(rpc, struct request, rpc));
+    mail_list_add(&c->backlog.rpcs, &rpc->mail);
+    c->backlog.memory_bytes += memory_of(rpc);
+    c->backlog.output_bytes += output_bytes_of(rpc);
+    conn_update_output_bytes(c);
+    if (!conn_is_congested(c))
         conn_mark_drained(c);
     if (is_too_much(c))
         deliver_backlog(c); /* unless its socket takes nothing */
@@ -235,17 +234,17 @@ put_off(struct conn *c, struct parcel *parcel)
 static void
 on_copy_timer(struct timer *timer)
 {
-    struct worker *w = CONTAINER_OF(timer, struct worker, share.copy_timer);
+    struct worker *w = CONTAINER_OF(timer, struct worker, budget.copy_timer);
     struct conn *c;
-    for (unsigned i = 0; (c = conn_next_copier(w, i < COPIES_A_TURN)) != NULL; i++)
+    for (unsigned i = 0; (c = conn_next_copier(w, i < COPIES_A_TICK)) != NULL; i++)
         deliver_backlog(c);
 }
 
 void
 deliver_init(struct worker *w)
 {
-    list_init(&w->share.copies);
-    w->share.copy_timer.cb = on_copy_timer;
+    list_init(&w->budget.copies);
+    w->budget.copy_timer.cb = on_copy_timer;
 }
 
 void
@@ -256,38 +255,38 @@ deliver_backlogs(struct worker *w)
         node = list_pop_front(&w->drained);
         if (node != NULL)
             deliver_backlog(CONTAINER_OF(node, struct conn, in_drained));
-    } while (node != NULL && !deliver_is_enough(w));
+    } while (node != NULL && !deliver_is_over_budget(w));
 }
 
 void
-deliver_discard(struct worker *w, struct parcel *parcel)
+deliver_discard(struct worker *w, struct rpc_msg *rpc)
 {
-    struct call *release = call_new_release(parcel);
+    struct api_request *release = api_new_release(rpc);
     if (release != NULL)
-        worker_send(w, &release->parcel);
-    parcel_free(parcel);
+        worker_send(w, &release->rpc);
+    rpc_free(rpc);
 }
 
 void
-deliver_parcels(struct worker *w, struct mail *mail)
+deliver_rpcs(struct worker *w, struct mail *mail)
 {
     while (mail != NULL) {
-        struct parcel *parcel = CONTAINER_OF(mail, struct parcel, mail);
+        struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
         mail = mail->next;
-        struct conn *c = find(w, parcel->conn);
-        if (c != NULL && parcel->kind == PARCEL_CLOSE) {
+        struct conn *c = find(w, rpc->conn);
+        if (c != NULL && rpc->kind == RPC_CLOSE) {
             deliver_backlog(c); /* what its socket still takes */
-            c = find(w, parcel->conn);
+            c = find(w, rpc->conn);
         }
         if (c == NULL)
-            deliver_discard(w, parcel);
-        else if (must_wait(c, parcel))
-            put_off(c, parcel);
+            deliver_discard(w, rpc);
+        else if (must_wait(c, rpc))
+            put_off(c, rpc);
         else
-            deliver(c, parcel);
-        if (w->fresh_bytes >= FRESH_MOST_BYTES) /* do not wait for the turn's end */
+            deliver(c, rpc);
+        if (w->fresh_bytes >= FRESH_MAX_BYTES) /* do not wait for the turn's end */
             conn_flush_all(w);
-        if (w->share.unread_bytes > w->share.unread_most)
-            conn_shed(w, w->share.unread_most);
+        if (w->budget.pending_output_bytes > w->budget.pending_output_max)
+            conn_evict(w, w->budget.pending_output_max);
     }
 }

@@ -22,7 +22,7 @@ finish_conns(struct worker *w, size_t count)
         if (c->state == CONN_SNIFF || c->state == CONN_TLS)
             conn_drop(c, "drain");
         else
-            conn_say_farewell(c, FAREWELL_STOPPING);
+            conn_send_close(c, CLOSE_REASON_STOPPING);
         done++;
     }
 }

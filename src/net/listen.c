@@ -21,12 +21,12 @@
 #include <string.h>
 #include <unistd.h>
 
-#define ACCEPTS_A_TURN 64
+#define ACCEPTS_A_TICK 64
 #define PAUSE_MS       100
 
 struct listener {
     struct acceptor *acceptor;
-    unsigned door;
+    unsigned listener;
     int fd;
     bool is_added;
     struct event event;
@@ -38,7 +38,7 @@ struct acceptor {
     uint16_t ports[LISTEN_MAX];
     size_t count;
     int reserve; /* a descriptor to have one when there are none */
-    unsigned turn;
+    unsigned tick;
     struct timer resume;
     uint64_t asked_total; /* of the admission, when it was last looked at */
 };
@@ -50,13 +50,13 @@ open_reserve(void)
 }
 
 static enum status
-add_listener(struct acceptor *a, unsigned door, const char *address)
+add_listener(struct acceptor *a, unsigned listener, const char *address)
 {
     if (a->count == LISTEN_MAX)
         return ST_RANGE;
     struct listener *l = &a->listeners[a->count];
     l->acceptor = a;
-    l->door = door;
+    l->listener = listener;
     enum status status = socket_listen(address, &l->fd);
     if (status == ST_OK)
         a->ports[a->count++] = socket_port(l->fd);
@@ -64,14 +64,16 @@ add_listener(struct acceptor *a, unsigned door, const char *address)
 }
 
 enum status
-acceptor_new(const struct net_door *doors, size_t count, struct acceptor **ret_acceptor)
+acceptor_new(const struct net_listener *listeners,
+             size_t count,
+             struct acceptor **ret_acceptor)
 {
     struct acceptor *a = mem_calloc(1, sizeof(*a));
     a->reserve = open_reserve();
     enum status status = ST_OK;
     for (unsigned i = 0; i < count; i++)
-        for (size_t k = 0; status == ST_OK && k < doors[i].listen_count; k++)
-            status = add_listener(a, i, doors[i].listen_addresses[k]);
+        for (size_t k = 0; status == ST_OK && k < listeners[i].listen_count; k++)
+            status = add_listener(a, i, listeners[i].listen_addresses[k]);
     if (status == ST_OK)
         *ret_acceptor = a;
     else
@@ -131,7 +133,7 @@ do_without_descriptors(struct listener *l, int error)
 static void
 log_who_gave_way(struct acceptor *a)
 {
-    uint64_t asked_total = atomic_load(&a->worker->shared->admission.asked_total);
+    uint64_t asked_total = atomic_load(&a->worker->shared->admission.evicted_total);
     if (asked_total != a->asked_total)
         log_refusal("too many that have not logged in: the oldest give way");
     a->asked_total = asked_total;
@@ -143,7 +145,7 @@ hand_out(const struct listener *l, int fd, const struct sockaddr_storage *from)
     struct acceptor *a = l->acceptor;
     struct worker *w = a->worker;
     w->counts.accepted_total++;
-    unsigned index = a->turn++ % w->shared->worker_count;
+    unsigned index = a->tick++ % w->shared->worker_count;
     struct admission_entry *admission =
         admission_enter(&w->shared->admission, from, index, worker_now_ms(w));
     struct arrival *arrival =
@@ -157,11 +159,11 @@ hand_out(const struct listener *l, int fd, const struct sockaddr_storage *from)
     socket_tune(fd);
     arrival->control.kind = CONTROL_ARRIVAL;
     arrival->worker = &w->shared->workers[index];
-    arrival->door = l->door;
+    arrival->listener = l->listener;
     arrival->admission = admission;
     arrival->accepted_ms = worker_now_ms(w);
     arrival->fd = fd;
-    mail_chain_add(&w->hand_out[index], &arrival->control.mail);
+    mail_list_add(&w->hand_out[index], &arrival->control.mail);
 }
 
 static void
@@ -171,7 +173,7 @@ on_acceptable(evutil_socket_t fd, short what, void *ctx)
     struct listener *l = ctx;
     struct acceptor *a = l->acceptor;
     log_who_gave_way(a);
-    for (unsigned i = 0; i < ACCEPTS_A_TURN; i++) {
+    for (unsigned i = 0; i < ACCEPTS_A_TICK; i++) {
         uint64_t wait_ms =
             admission_wait_ms(&a->worker->shared->admission, worker_now_ms(a->worker));
         if (wait_ms > 0) {

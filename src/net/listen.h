@@ -10,7 +10,7 @@ struct acceptor;
 
 /* Binds the addresses of all doors. ST_EXISTS, ST_INVALID, ST_IO; nothing is left then.
  */
-enum status acceptor_new(const struct net_door *doors,
+enum status acceptor_new(const struct net_listener *listeners,
                          size_t count,
                          struct acceptor **ret_acceptor) MUST_USE;
 /* On w's thread, or before it runs: new connections go to all threads in turn. */

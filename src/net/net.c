@@ -13,16 +13,16 @@
 
 #define THREADS_MAX 256
 
-_Static_assert(THREADS_MAX <= 1 << (PARCEL_CLIENT_SHIFT - WORKER_SHIFT),
+_Static_assert(THREADS_MAX <= 1 << (RPC_CLIENT_SHIFT - WORKER_SHIFT),
                "a connection's number has room for its thread");
 
 struct net {
-    struct shared shared;
+    struct net_shared shared;
     struct worker *workers;
     unsigned init_count;  /* workers that were made */
     unsigned start_count; /* threads that were started */
     struct acceptor *acceptor;
-    struct mail_chain *outgoing; /* parcels, for each thread, until net_flush() */
+    struct mail_list *outgoing; /* parcels, for each thread, until net_flush() */
     bool is_serving;
 };
 
@@ -31,27 +31,27 @@ static void
 on_asked(void *ctx, unsigned worker)
 {
     struct net *n = ctx;
-    struct control *control = mem_calloc(1, sizeof(*control));
-    control->kind = CONTROL_ASKED;
-    worker_tell(&n->workers[worker], control);
+    struct worker_control *control = mem_calloc(1, sizeof(*control));
+    control->kind = CONTROL_EVICT;
+    worker_post(&n->workers[worker], control);
 }
 
 static void
 init_shared(struct net *n, const struct net_options *options)
 {
-    struct shared *s = &n->shared;
-    s->doors = mem_calloc(options->door_count, sizeof(*s->doors));
-    s->door_count = options->door_count;
-    for (size_t i = 0; i < s->door_count; i++)
-        s->doors[i] = options->doors[i];
+    struct net_shared *s = &n->shared;
+    s->listeners = mem_calloc(options->listener_count, sizeof(*s->listeners));
+    s->listener_count = options->listener_count;
+    for (size_t i = 0; i < s->listener_count; i++)
+        s->listeners[i] = options->listeners[i];
     s->core_box = options->core_box;
-    s->bell_cb = options->bell_cb;
-    s->bell_ctx = options->bell_ctx;
+    s->wakeup_cb = options->wakeup_cb;
+    s->wakeup_ctx = options->wakeup_ctx;
     s->workers = n->workers;
     s->worker_count = options->threads;
-    s->unread_most = options->memory.unread_bytes / options->threads;
-    s->unanswered_most = options->memory.unanswered_bytes / options->threads;
-    atomic_init(&s->is_memory_short, false);
+    s->pending_output_max = options->memory.pending_output_bytes / options->threads;
+    s->pending_request_max = options->memory.pending_request_bytes / options->threads;
+    atomic_init(&s->has_memory_pressure, false);
 }
 
 static enum status
@@ -80,9 +80,9 @@ stop_threads(struct net *n)
 {
     unsigned first = n->shared.worker_count - n->start_count;
     for (unsigned i = first; i < n->shared.worker_count; i++) {
-        struct control *stop = mem_calloc(1, sizeof(*stop));
+        struct worker_control *stop = mem_calloc(1, sizeof(*stop));
         stop->kind = CONTROL_STOP;
-        worker_tell(&n->workers[i], stop);
+        worker_post(&n->workers[i], stop);
     }
     for (unsigned i = first; i < n->shared.worker_count; i++)
         thread_join(&n->workers[i]);
@@ -94,22 +94,22 @@ free_outgoing(struct net *n)
     for (unsigned i = 0; i < n->shared.worker_count; i++) {
         struct mail *mail = n->outgoing[i].first;
         while (mail != NULL) {
-            struct parcel *parcel = CONTAINER_OF(mail, struct parcel, mail);
+            struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
             mail = mail->next;
-            parcel_free(parcel);
+            rpc_free(rpc);
         }
     }
     mem_free(n->outgoing);
 }
 
 static void
-free_shared(struct shared *s)
+free_shared(struct net_shared *s)
 {
     tls_fini(&s->tls);
     admission_fini(&s->admission);
-    strangers_fini(&s->strangers);
-    directory_fini(&s->directory);
-    mem_free(s->doors);
+    preauth_fini(&s->preauth);
+    queue_cache_fini(&s->queue_cache);
+    mem_free(s->listeners);
 }
 
 enum status
@@ -125,17 +125,17 @@ net_open(const struct net_options *options, struct net **ret_net)
     }
     n->workers = mem_calloc(options->threads, sizeof(*n->workers));
     n->outgoing = mem_calloc(options->threads, sizeof(*n->outgoing));
-    directory_init(&n->shared.directory);
-    strangers_init(&n->shared.strangers, options->memory.strangers_bytes);
+    queue_cache_init(&n->shared.queue_cache);
+    preauth_init(&n->shared.preauth, options->memory.preauth_bytes);
     const struct admission_options admission = {
         .threads = options->threads,
         .max_sockets = options->max_sockets,
-        .ask_cb = on_asked,
+        .notify_cb = on_asked,
         .ctx = n,
     };
     admission_init(&n->shared.admission, &admission);
     init_shared(n, options);
-    status = acceptor_new(options->doors, options->door_count, &n->acceptor);
+    status = acceptor_new(options->listeners, options->listener_count, &n->acceptor);
     if (status == ST_OK)
         status = start_threads(n);
     if (status != ST_OK) {
@@ -168,27 +168,27 @@ net_port(const struct net *n, size_t index)
 }
 
 static void
-tell_all(struct net *n, const struct control *control, size_t size)
+tell_all(struct net *n, const struct worker_control *control, size_t size)
 {
     for (unsigned i = 0; i < n->shared.worker_count; i++) {
-        struct control *copy = mem_alloc(size);
+        struct worker_control *copy = mem_alloc(size);
         memcpy(copy, control, size);
-        worker_tell(&n->workers[i], copy);
+        worker_post(&n->workers[i], copy);
     }
 }
 
 void
 net_set_queue(struct net *n, const struct net_queue *queue)
 {
-    struct control limits = {.kind = CONTROL_LIMITS};
-    if (directory_set(&n->shared.directory, queue))
+    struct worker_control limits = {.kind = CONTROL_LIMITS};
+    if (queue_cache_set(&n->shared.queue_cache, queue))
         tell_all(n, &limits, sizeof(limits));
 }
 
 void
 net_remove_queue(struct net *n, uint32_t number)
 {
-    directory_remove(&n->shared.directory, number);
+    queue_cache_remove(&n->shared.queue_cache, number);
 }
 
 void
@@ -205,27 +205,27 @@ net_set_serving(struct net *n, bool is_serving)
 }
 
 void
-net_send(struct net *n, struct parcel *parcel)
+net_send(struct net *n, struct rpc_msg *rpc)
 {
-    uint64_t index = parcel_connection(parcel->conn) >> WORKER_SHIFT;
+    uint64_t index = rpc_connection(rpc->conn) >> WORKER_SHIFT;
     if (index >= n->shared.worker_count)
-        parcel_free(parcel);
+        rpc_free(rpc);
     else
-        mail_chain_add(&n->outgoing[index], &parcel->mail);
+        mail_list_add(&n->outgoing[index], &rpc->mail);
 }
 
 void
 net_flush(struct net *n)
 {
     for (unsigned i = 0; i < n->shared.worker_count; i++)
-        if (mailbox_put(&n->workers[i].parcels, &n->outgoing[i]))
-            worker_ring(&n->workers[i]);
+        if (mailbox_put(&n->workers[i].rpcs, &n->outgoing[i]))
+            worker_wake(&n->workers[i]);
 }
 
 void
-net_set_memory(struct net *n, bool has_room)
+net_set_memory(struct net *n, bool has_capacity)
 {
-    atomic_store(&n->shared.is_memory_short, !has_room);
+    atomic_store(&n->shared.has_memory_pressure, !has_capacity);
 }
 
 enum status
@@ -268,11 +268,11 @@ net_get_traffic(struct net *n,
                 uint64_t *ret_sent,
                 uint64_t *ret_received)
 {
-    struct directory_queue *q = directory_find_number(&n->shared.directory, queue);
+    struct cached_queue *q = queue_cache_find_number(&n->shared.queue_cache, queue);
     if (q == NULL)
         return ST_NOTFOUND;
     *ret_sent = atomic_load_explicit(&q->sent_bytes, memory_order_relaxed);
     *ret_received = atomic_load_explicit(&q->received_bytes, memory_order_relaxed);
-    directory_put(q);
+    queue_cache_put(q);
     return ST_OK;
 }

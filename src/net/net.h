@@ -27,13 +27,13 @@ struct net_queue {
 
 /* What clients may have in memory, on all threads together. */
 struct net_memory {
-    uint64_t unread_bytes;     /* for those that do not read */
-    uint64_t unanswered_bytes; /* of their requests */
-    uint64_t strangers_bytes;  /* of those that have not logged in */
+    uint64_t pending_output_bytes;  /* for those that do not read */
+    uint64_t pending_request_bytes; /* of their requests */
+    uint64_t preauth_bytes;         /* of those that have not logged in */
 };
 
 /* A protocol, and where clients come that speak it. */
-struct net_door {
+struct net_listener {
     const char *name; /* for log events */
     const struct protocol *protocol;
     const void *options;   /* the protocol's, see thread_new() */
@@ -45,17 +45,17 @@ struct net_door {
 };
 
 struct net_options {
-    const struct net_door *doors;
-    size_t door_count; /* at least 1 */
+    const struct net_listener *listeners;
+    size_t listener_count; /* at least 1 */
     const char *cert_file;
     const char *key_file;
     const char *client_ca_file; /* who signs the certificates of clients, or NULL */
     uint32_t threads;           /* at least 1 */
     uint64_t max_sockets;       /* descriptors for clients */
     struct net_memory memory;
-    struct mailbox *core_box;   /* parcels for the core */
-    void (*bell_cb)(void *ctx); /* from any network thread: core_box was empty */
-    void *bell_ctx;
+    struct mailbox *core_box;     /* parcels for the core */
+    void (*wakeup_cb)(void *ctx); /* from any network thread: core_box was empty */
+    void *wakeup_ctx;
 };
 
 /* Where a port is 0 in an address, net_port() tells which one it became.
@@ -80,11 +80,11 @@ void net_remove_queue(struct net *n, uint32_t number);
 void net_set_serving(struct net *n, bool is_serving);
 /* Gives a parcel to the thread of its connection (takes it; a connection that is gone
  * frees it). It is seen after net_flush(). */
-void net_send(struct net *n, struct parcel *parcel);
+void net_send(struct net *n, struct rpc_msg *rpc);
 void net_flush(struct net *n);
 /* While there is no room few new clients are let in, one by one, and who does not read
  * is dropped sooner. */
-void net_set_memory(struct net *n, bool has_room);
+void net_set_memory(struct net *n, bool has_capacity);
 /* Reads the certificate files again; the old ones stay when the new ones are bad. */
 enum status net_reload_certificates(struct net *n) MUST_USE;
 /* When the certificate in use ends, UNIX time. */
@@ -100,8 +100,8 @@ struct net_counts {
     uint64_t received_bytes_total; /* on sockets */
     uint64_t sent_bytes_total;
     uint64_t dropped_slow_total;
-    uint64_t unread_bytes;     /* in memory for clients that do not read */
-    uint64_t unanswered_bytes; /* of clients' requests */
+    uint64_t pending_output_bytes;  /* in memory for clients that do not read */
+    uint64_t pending_request_bytes; /* of clients' requests */
     uint64_t closes_total[ENDING_COUNT - 1]; /* by enum ending, without NONE */
 };
 void net_get_counts(const struct net *n, struct net_counts *ret_counts);

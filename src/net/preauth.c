@@ -8,24 +8,24 @@
 #include <assert.h>
 #include <string.h>
 
-struct stranger {
+struct preauth_address {
     struct map_node node;
     uint64_t held_bytes;
     uint8_t source[LOGIN_SOURCE_BYTES];
 };
 
 void
-strangers_init(struct strangers *s, uint64_t most_bytes)
+preauth_init(struct preauth *s, uint64_t max_bytes)
 {
     int result = pthread_mutex_init(&s->lock, NULL);
     assert(result == 0);
     map_init(&s->by_address);
     s->held_bytes = 0;
-    s->most_bytes = most_bytes;
+    s->max_bytes = max_bytes;
 }
 
 void
-strangers_fini(struct strangers *s)
+preauth_fini(struct preauth *s)
 {
     assert(s->by_address.count == 0 && s->held_bytes == 0);
     map_fini(&s->by_address);
@@ -35,19 +35,20 @@ strangers_fini(struct strangers *s)
 static bool
 matches(const void *key, const struct map_node *node)
 {
-    const struct stranger *x = CONTAINER_OF(node, const struct stranger, node);
+    const struct preauth_address *x =
+        CONTAINER_OF(node, const struct preauth_address, node);
     return memcmp(key, x->source, LOGIN_SOURCE_BYTES) == 0;
 }
 
 /* NULL: no memory. */
-static struct stranger *
-get(struct strangers *s, const uint8_t source[LOGIN_SOURCE_BYTES])
+static struct preauth_address *
+get(struct preauth *s, const uint8_t source[LOGIN_SOURCE_BYTES])
 {
     uint64_t hash = map_hash(source, LOGIN_SOURCE_BYTES);
     struct map_node *node = map_find(&s->by_address, hash, source, matches);
     if (node != NULL)
-        return CONTAINER_OF(node, struct stranger, node);
-    struct stranger *x = mem_try_calloc(1, sizeof(*x));
+        return CONTAINER_OF(node, struct preauth_address, node);
+    struct preauth_address *x = mem_try_calloc(1, sizeof(*x));
     if (x == NULL)
         return NULL;
     memcpy(x->source, source, LOGIN_SOURCE_BYTES);
@@ -56,7 +57,7 @@ get(struct strangers *s, const uint8_t source[LOGIN_SOURCE_BYTES])
 }
 
 static void
-change(struct strangers *s, struct stranger *x, size_t from, size_t to)
+change(struct preauth *s, struct preauth_address *x, size_t from, size_t to)
 {
     s->held_bytes += to - from;
     x->held_bytes += to - from;
@@ -67,25 +68,25 @@ change(struct strangers *s, struct stranger *x, size_t from, size_t to)
 }
 
 bool
-strangers_hold(struct strangers *s,
-               const uint8_t source[LOGIN_SOURCE_BYTES],
-               size_t size,
-               size_t *held)
+preauth_hold(struct preauth *s,
+             const uint8_t source[LOGIN_SOURCE_BYTES],
+             size_t size,
+             size_t *held)
 {
-    if (size <= STRANGERS_FREE_BYTES)
+    if (size <= PREAUTH_FREE_BYTES)
         size = 0;
     if (size == *held)
         return true;
     (void)pthread_mutex_lock(&s->lock);
-    struct stranger *x = get(s, source);
+    struct preauth_address *x = get(s, source);
     size_t more = size > *held ? size - *held : 0;
-    bool has_room =
+    bool has_capacity =
         more == 0 ||
-        (x != NULL && x->held_bytes + s->held_bytes + 2 * more <= s->most_bytes);
+        (x != NULL && x->held_bytes + s->held_bytes + 2 * more <= s->max_bytes);
     if (x != NULL)
-        change(s, x, has_room ? *held : 0, has_room ? size : 0);
+        change(s, x, has_capacity ? *held : 0, has_capacity ? size : 0);
     (void)pthread_mutex_unlock(&s->lock);
-    if (has_room)
+    if (has_capacity)
         *held = size;
-    return has_room;
+    return has_capacity;
 }

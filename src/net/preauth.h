@@ -15,22 +15,22 @@
 #include <pthread.h>
 
 /* Little enough not to be counted. */
-#define STRANGERS_FREE_BYTES 4096
+#define PREAUTH_FREE_BYTES 4096
 
-struct strangers {
+struct preauth {
     pthread_mutex_t lock; /* all of it */
     struct map by_address;
     uint64_t held_bytes;
-    uint64_t most_bytes;
+    uint64_t max_bytes;
 };
 
-void strangers_init(struct strangers *s, uint64_t most_bytes);
-void strangers_fini(struct strangers *s); /* nobody holds anything */
+void preauth_init(struct preauth *s, uint64_t max_bytes);
+void preauth_fini(struct preauth *s); /* nobody holds anything */
 /* A connection from source held *held bytes and now holds size. False: there is no room
  * for more than it had, and that still counts. */
-bool strangers_hold(struct strangers *s,
-                    const uint8_t source[LOGIN_SOURCE_BYTES],
-                    size_t size,
-                    size_t *held) MUST_USE;
+bool preauth_hold(struct preauth *s,
+                  const uint8_t source[LOGIN_SOURCE_BYTES],
+                  size_t size,
+                  size_t *held) MUST_USE;
 
 #endif

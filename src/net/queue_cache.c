@@ -15,7 +15,7 @@
 #define LOGIN_SECS_DEFAULT 10 /* when there is no queue at all */
 
 void
-directory_init(struct directory *d)
+queue_cache_init(struct queue_cache *d)
 {
     int result = pthread_mutex_init(&d->lock, NULL);
     assert(result == 0);
@@ -26,12 +26,12 @@ directory_init(struct directory *d)
 }
 
 void
-directory_fini(struct directory *d)
+queue_cache_fini(struct queue_cache *d)
 {
     struct map_node *node;
     while ((node = map_any(&d->by_number)) != NULL) {
         map_remove(&d->by_number, node);
-        directory_put(CONTAINER_OF(node, struct directory_queue, in_by_number));
+        queue_cache_put(CONTAINER_OF(node, struct cached_queue, in_by_number));
     }
     map_fini(&d->by_name);
     map_fini(&d->by_number);
@@ -42,8 +42,8 @@ static bool
 name_matches(const void *key, const struct map_node *node)
 {
     const struct slice *name = key;
-    const struct directory_queue *q =
-        CONTAINER_OF(node, const struct directory_queue, in_by_name);
+    const struct cached_queue *q =
+        CONTAINER_OF(node, const struct cached_queue, in_by_name);
     return slice_equal(*name, slice_of(q->name, strlen(q->name)));
 }
 
@@ -51,36 +51,35 @@ static bool
 number_matches(const void *key, const struct map_node *node)
 {
     const uint32_t *number = key;
-    return CONTAINER_OF(node, const struct directory_queue, in_by_number)->number ==
+    return CONTAINER_OF(node, const struct cached_queue, in_by_number)->number ==
            *number;
 }
 
-static struct directory_queue *
-by_number(const struct directory *d, uint32_t number)
+static struct cached_queue *
+by_number(const struct queue_cache *d, uint32_t number)
 {
     struct map_node *node =
         map_find(&d->by_number, map_hash_u64(number), &number, number_matches);
-    return node == NULL ? NULL
-                        : CONTAINER_OF(node, struct directory_queue, in_by_number);
+    return node == NULL ? NULL : CONTAINER_OF(node, struct cached_queue, in_by_number);
 }
 
 /* A queue's login time is one more or one less of its length; what is the longest then?
  */
 static void
-count_login(struct directory *d, uint32_t secs, bool is_more)
+count_login(struct queue_cache *d, uint32_t secs, bool is_more)
 {
-    uint32_t longest = LOGIN_SECS_MOST;
-    uint32_t *count = &d->login_secs[secs < LOGIN_SECS_MOST ? secs : LOGIN_SECS_MOST];
+    uint32_t longest = LOGIN_SECS_MAX;
+    uint32_t *count = &d->login_secs[secs < LOGIN_SECS_MAX ? secs : LOGIN_SECS_MAX];
     *count = is_more ? *count + 1 : *count - 1;
     while (longest > 0 && d->login_secs[longest] == 0)
         longest--;
     atomic_store(&d->longest_login_secs, longest == 0 ? LOGIN_SECS_DEFAULT : longest);
 }
 
-static struct directory_queue *
-add(struct directory *d, const struct net_queue *queue)
+static struct cached_queue *
+add(struct queue_cache *d, const struct net_queue *queue)
 {
-    struct directory_queue *q = mem_calloc(1, sizeof(*q));
+    struct cached_queue *q = mem_calloc(1, sizeof(*q));
     atomic_init(&q->refs, 1);
     q->number = queue->number;
     memcpy(q->name, queue->name, sizeof(q->name));
@@ -91,10 +90,10 @@ add(struct directory *d, const struct net_queue *queue)
 }
 
 bool
-directory_set(struct directory *d, const struct net_queue *queue)
+queue_cache_set(struct queue_cache *d, const struct net_queue *queue)
 {
     (void)pthread_mutex_lock(&d->lock);
-    struct directory_queue *q = by_number(d, queue->number);
+    struct cached_queue *q = by_number(d, queue->number);
     uint32_t old_longest = limit_load(&d->longest_login_secs);
     bool is_new = q == NULL;
     if (is_new)
@@ -117,50 +116,50 @@ directory_set(struct directory *d, const struct net_queue *queue)
 }
 
 void
-directory_remove(struct directory *d, uint32_t number)
+queue_cache_remove(struct queue_cache *d, uint32_t number)
 {
     (void)pthread_mutex_lock(&d->lock);
-    struct directory_queue *q = by_number(d, number);
+    struct cached_queue *q = by_number(d, number);
     if (q != NULL) {
         map_remove(&d->by_number, &q->in_by_number);
         map_remove(&d->by_name, &q->in_by_name);
         count_login(d, limit_load(&q->login_timeout_secs), false);
     }
     (void)pthread_mutex_unlock(&d->lock);
-    directory_put(q);
+    queue_cache_put(q);
 }
 
-static struct directory_queue *
-get(struct directory_queue *q)
+static struct cached_queue *
+get(struct cached_queue *q)
 {
     if (q != NULL)
         atomic_fetch_add_explicit(&q->refs, 1, memory_order_relaxed);
     return q;
 }
 
-struct directory_queue *
-directory_find(struct directory *d, struct slice name)
+struct cached_queue *
+queue_cache_find(struct queue_cache *d, struct slice name)
 {
     uint64_t hash = map_hash(name.data, name.size);
     (void)pthread_mutex_lock(&d->lock);
     struct map_node *node = map_find(&d->by_name, hash, &name, name_matches);
-    struct directory_queue *q = get(
-        node == NULL ? NULL : CONTAINER_OF(node, struct directory_queue, in_by_name));
+    struct cached_queue *q =
+        get(node == NULL ? NULL : CONTAINER_OF(node, struct cached_queue, in_by_name));
     (void)pthread_mutex_unlock(&d->lock);
     return q;
 }
 
-struct directory_queue *
-directory_find_number(struct directory *d, uint32_t number)
+struct cached_queue *
+queue_cache_find_number(struct queue_cache *d, uint32_t number)
 {
     (void)pthread_mutex_lock(&d->lock);
-    struct directory_queue *q = get(by_number(d, number));
+    struct cached_queue *q = get(by_number(d, number));
     (void)pthread_mutex_unlock(&d->lock);
     return q;
 }
 
 void
-directory_put(struct directory_queue *q)
+queue_cache_put(struct cached_queue *q)
 {
     if (q != NULL && atomic_fetch_sub_explicit(&q->refs, 1, memory_order_acq_rel) == 1)
         mem_free(q);

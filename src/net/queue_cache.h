@@ -15,7 +15,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-struct directory_queue {
+struct cached_queue {
     struct map_node in_by_name;
     struct map_node in_by_number;
     _Atomic uint32_t refs;
@@ -32,26 +32,26 @@ struct directory_queue {
     _Atomic uint64_t sent_bytes;
 };
 
-#define LOGIN_SECS_MOST 300 /* of no-reply-timeout-secs; more counts as this */
+#define LOGIN_SECS_MAX 300 /* of no-reply-timeout-secs; more counts as this */
 
-struct directory {
+struct queue_cache {
     pthread_mutex_t lock; /* the two maps */
     struct map by_name;
     struct map by_number;
     _Atomic uint32_t longest_login_secs; /* of all queues; before the queue is known */
-    uint32_t login_secs[LOGIN_SECS_MOST + 1]; /* how many queues have which time */
+    uint32_t login_secs[LOGIN_SECS_MAX + 1]; /* how many queues have which time */
 };
 
-void directory_init(struct directory *d);
-void directory_fini(struct directory *d); /* references that are out stay good */
+void queue_cache_init(struct queue_cache *d);
+void queue_cache_fini(struct queue_cache *d); /* references that are out stay good */
 /* Core thread. True when a time limit became shorter or longer, so that deadlines that
  * are set already must be looked at again. */
-bool directory_set(struct directory *d, const struct net_queue *queue);
-void directory_remove(struct directory *d, uint32_t number);
+bool queue_cache_set(struct queue_cache *d, const struct net_queue *queue);
+void queue_cache_remove(struct queue_cache *d, uint32_t number);
 /* Any thread. A reference, or NULL. */
-struct directory_queue *directory_find(struct directory *d, struct slice name);
-struct directory_queue *directory_find_number(struct directory *d, uint32_t number);
-void directory_put(struct directory_queue *q); /* NULL is fine */
+struct cached_queue *queue_cache_find(struct queue_cache *d, struct slice name);
+struct cached_queue *queue_cache_find_number(struct queue_cache *d, uint32_t number);
+void queue_cache_put(struct cached_queue *q); /* NULL is fine */
 
 static inline uint32_t
 limit_load(const _Atomic uint32_t *limit)

@@ -26,7 +26,7 @@
 #define USER_TIMEOUT_MS      60000
 /* More than that waits here and not in the kernel, which would keep megabytes for a
  * client that does not read. */
-#define UNSENT_MOST_BYTES    (256 << 10)
+#define UNSENT_MAX_BYTES     (256 << 10)
 
 static void
 set_option(int fd, int level, int option, int value)
@@ -44,7 +44,7 @@ socket_tune(int fd)
     set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_EVERY_SECS);
     set_option(fd, IPPROTO_TCP, TCP_KEEPCNT, KEEPALIVE_COUNT);
     set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, USER_TIMEOUT_MS);
-    set_option(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, UNSENT_MOST_BYTES);
+    set_option(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, UNSENT_MAX_BYTES);
 }
 
 enum status
@@ -70,7 +70,7 @@ socket_split(const char *text, char ret_host[128], char ret_port[8])
 }
 
 enum status
-socket_look_up(const char *host,
+socket_resolve(const char *host,
                const char *port,
                bool is_numeric,
                struct socket_address *ret_addresses,
@@ -128,7 +128,7 @@ socket_listen(const char *text, int *ret_fd)
     struct socket_address address;
     size_t count;
     if (socket_split(text, host, port) != ST_OK ||
-        socket_look_up(host, port, true, &address, 1, &count) != ST_OK) {
+        socket_resolve(host, port, true, &address, 1, &count) != ST_OK) {
         log_event(LOG_ERROR, "listen.failed", "address=%s reason=%s", log_quote(text),
                   "\"not an address and port\"");
         return ST_INVALID;
@@ -145,7 +145,7 @@ socket_listen(const char *text, int *ret_fd)
 }
 
 uint64_t
-socket_heard_ms(int fd)
+socket_last_received_ms(int fd)
 {
     struct tcp_info info = {0};
     socklen_t size = sizeof(info);

@@ -20,7 +20,7 @@ enum status
 socket_split(const char *text, char ret_host[128], char ret_port[8]) MUST_USE;
 /* Addresses of host and port, at most max. is_numeric: host must be an address, and the
  * call does not block; else it may, for as long as the name lookup takes. ST_NOTFOUND. */
-enum status socket_look_up(const char *host,
+enum status socket_resolve(const char *host,
                            const char *port,
                            bool is_numeric,
                            struct socket_address *ret_addresses,
@@ -32,7 +32,7 @@ enum status socket_listen(const char *text, int *ret_fd) MUST_USE;
 /* No delay, keepalive, user timeout: for a socket to a client. */
 void socket_tune(int fd);
 /* When the last byte came, monotonic; now when that is not known. */
-uint64_t socket_heard_ms(int fd);
+uint64_t socket_last_received_ms(int fd);
 /* The port a socket is bound to; 0 when it is not. */
 uint16_t socket_port(int fd);
 

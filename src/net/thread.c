@@ -37,14 +37,14 @@ close_everything(struct worker *w)
 }
 
 static void
-on_control(struct worker *w, struct control *control)
+on_control(struct worker *w, struct worker_control *control)
 {
     switch (control->kind) {
     case CONTROL_ARRIVAL:
         route_arrival(CONTAINER_OF(control, struct arrival, control));
         return; /* taken */
-    case CONTROL_ASKED:
-        admission_run_asked(&w->shared->admission, w->index);
+    case CONTROL_EVICT:
+        admission_run_evictions(&w->shared->admission, w->index);
         break;
     case CONTROL_SERVING:
         route_set_serving(
@@ -65,7 +65,7 @@ on_control(struct worker *w, struct control *control)
 }
 
 static void
-on_bell(evutil_socket_t fd, short what, void *ctx)
+on_wakeup(evutil_socket_t fd, short what, void *ctx)
 {
     (void)what;
     struct worker *w = ctx;
@@ -74,11 +74,12 @@ on_bell(evutil_socket_t fd, short what, void *ctx)
     (void)got;
     struct mail *mail = mailbox_take(&w->controls);
     while (mail != NULL) {
-        struct control *control = CONTAINER_OF(mail, struct control, mail);
+        struct worker_control *control =
+            CONTAINER_OF(mail, struct worker_control, mail);
         mail = mail->next;
         on_control(w, control);
     }
-    deliver_parcels(w, mailbox_take(&w->parcels));
+    deliver_rpcs(w, mailbox_take(&w->rpcs));
 }
 
 /* --- The end of a turn --- */
@@ -105,11 +106,11 @@ flush_backlogs(struct worker *w)
     while (has_more) { /* bound: the backlogs */
         deliver_backlogs(w);
         conn_flush_all(w);
-        has_more = !list_is_empty(&w->drained) && !deliver_is_enough(w);
+        has_more = !list_is_empty(&w->drained) && !deliver_is_over_budget(w);
     }
-    w->share.sent_before = w->counts.sent_bytes_total;
-    w->share.received_before = w->counts.received_bytes_total;
-    w->share.converted_bytes = 0;
+    w->budget.sent_before = w->counts.sent_bytes_total;
+    w->budget.received_before = w->counts.received_bytes_total;
+    w->budget.converted_bytes = 0;
 }
 
 static void
@@ -123,33 +124,34 @@ reap(struct worker *w)
 static void
 send_mail(struct worker *w)
 {
-    struct shared *s = w->shared;
-    if (mailbox_put(s->core_box, &w->turn.to_core))
-        s->bell_cb(s->bell_ctx);
+    struct net_shared *s = w->shared;
+    if (mailbox_put(s->core_box, &w->tick.to_core))
+        s->wakeup_cb(s->wakeup_ctx);
     for (unsigned i = 0; i < s->worker_count; i++)
         if (mailbox_put(&s->workers[i].controls, &w->hand_out[i]))
-            worker_ring(&s->workers[i]);
+            worker_wake(&s->workers[i]);
 }
 
 static void
-end_turn(struct worker *w)
+end_tick(struct worker *w)
 {
     timers_run(&w->timers, worker_now_ms(w));
     run_ready(w);
     flush_backlogs(w);
-    if (atomic_load_explicit(&w->shared->is_memory_short, memory_order_relaxed))
-        conn_shed(w, w->share.unread_most / SHORT_PART);
+    if (atomic_load_explicit(&w->shared->has_memory_pressure, memory_order_relaxed))
+        conn_evict(w, w->budget.pending_output_max / SHORT_PART);
     else
-        conn_shed(w,
-                  w->share.unread_most); /* what protocols keep grows by reading too */
-    conn_call_line(w);
+        conn_evict(
+            w, w->budget
+                   .pending_output_max); /* what protocols keep grows by reading too */
+    conn_wake_wait_list(w);
     conn_grant_reservations(w);
     reap(w);
     worker_publish_counts(w); /* before the core hears of what was counted */
     if (!w->is_stopping)
         send_mail(w); /* else worker_fini() frees it */
     w->handshakes = 0;
-    w->turn.now_ms = 0;
+    w->tick.now_ms = 0;
 }
 
 static void *
@@ -164,9 +166,9 @@ run(void *ctx)
                       errno, "\"the event loop, stopping\"");
             abort();
         }
-        end_turn(w);
+        end_tick(w);
     }
-    (void)event_del(&w->bell_event);
+    (void)event_del(&w->wakeup_event);
     return NULL;
 }
 
@@ -187,13 +189,13 @@ create(struct worker *w)
 enum status
 thread_start(struct worker *w, struct acceptor *acceptor)
 {
-    conn_line_init(w);
+    conn_wait_list_init(w);
     deliver_init(w);
     drain_init(w);
-    int result = event_assign(&w->bell_event, w->base, w->bell, EV_READ | EV_PERSIST,
-                              on_bell, w);
+    int result = event_assign(&w->wakeup_event, w->base, w->wakeup,
+                              EV_READ | EV_PERSIST, on_wakeup, w);
     assert(result == 0);
-    if (event_add(&w->bell_event, NULL) != 0)
+    if (event_add(&w->wakeup_event, NULL) != 0)
         return ST_IO;
     w->acceptor = acceptor;
     if (acceptor != NULL && acceptor_start(acceptor, w) != ST_OK)

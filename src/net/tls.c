@@ -104,12 +104,12 @@ load_authority(SSL_CTX *context, const char *ca_file)
 {
     static const unsigned char name[] = "holdfast";
     X509_STORE *store = X509_STORE_new();
-    bool is_good = store != NULL && X509_STORE_load_file(store, ca_file) == 1 &&
-                   SSL_CTX_set1_verify_cert_store(context, store) == 1 &&
-                   SSL_CTX_set_session_id_context(context, name, sizeof name) == 1;
+    bool is_valid = store != NULL && X509_STORE_load_file(store, ca_file) == 1 &&
+                    SSL_CTX_set1_verify_cert_store(context, store) == 1 &&
+                    SSL_CTX_set_session_id_context(context, name, sizeof name) == 1;
     X509_STORE_free(store);
     SSL_CTX_set_max_cert_list(context, CLIENT_CHAIN_BYTES);
-    return is_good;
+    return is_valid;
 }
 
 static bool
@@ -139,10 +139,10 @@ tls_check(const char *cert_file,
 {
     SSL_CTX *context = make_context();
     *ret_fault = (struct tls_fault){.step = "certificate", .reason = "out of memory"};
-    bool is_good =
+    bool is_valid =
         context != NULL && load_files(context, cert_file, key_file, ca_file, ret_fault);
     SSL_CTX_free(context);
-    return is_good ? ST_OK : ST_INVALID;
+    return is_valid ? ST_OK : ST_INVALID;
 }
 
 /* Why it is not valid now, or NULL. ret_expires: UNIX seconds. */
@@ -169,16 +169,17 @@ load(const struct tls *t, bool need_dates, uint64_t *ret_expires)
     if (context == NULL)
         return NULL;
     struct tls_fault fault;
-    bool is_good = load_files(context, t->cert_file, t->key_file, t->ca_file, &fault);
-    if (!is_good) {
+    bool is_valid = load_files(context, t->cert_file, t->key_file, t->ca_file, &fault);
+    if (!is_valid) {
         log_refusal(fault.file, fault.step, fault.reason);
     } else {
-        const char *why = check_dates(SSL_CTX_get0_certificate(context), ret_expires);
-        is_good = why == NULL || !need_dates;
-        if (!is_good)
-            log_refusal(t->cert_file, "dates", why);
+        const char *reason =
+            check_dates(SSL_CTX_get0_certificate(context), ret_expires);
+        is_valid = reason == NULL || !need_dates;
+        if (!is_valid)
+            log_refusal(t->cert_file, "dates", reason);
     }
-    if (is_good)
+    if (is_valid)
         return context;
     SSL_CTX_free(context);
     return NULL;

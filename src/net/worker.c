@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 struct event_base *
-worker_make_base(void)
+worker_new_event_base(void)
 {
     struct event_config *config = event_config_new();
     if (config == NULL)
@@ -32,58 +32,58 @@ init_lists(struct worker *w)
     map_init(&w->by_number);
     list_init(&w->conns);
     list_init(&w->waiting);
-    list_init(&w->share.reply_waiters);
+    list_init(&w->budget.reply_waiters);
     list_init(&w->ready);
     list_init(&w->dirty);
     list_init(&w->drained);
     list_init(&w->dead);
-    mailbox_init(&w->parcels);
+    mailbox_init(&w->rpcs);
     mailbox_init(&w->controls);
 }
 
 static bool
-make_tools(struct worker *w)
+make_context(struct worker *w)
 {
-    const struct shared *s = w->shared;
-    w->tools = mem_try_calloc(s->door_count, sizeof(*w->tools));
-    for (size_t i = 0; w->tools != NULL && i < s->door_count; i++) {
-        const struct protocol *protocol = s->doors[i].protocol;
+    const struct net_shared *s = w->shared;
+    w->context = mem_try_calloc(s->listener_count, sizeof(*w->context));
+    for (size_t i = 0; w->context != NULL && i < s->listener_count; i++) {
+        const struct protocol *protocol = s->listeners[i].protocol;
         if (protocol->thread_new == NULL)
             continue;
-        w->tools[i] = protocol->thread_new(s->doors[i].options);
-        if (w->tools[i] == NULL)
+        w->context[i] = protocol->thread_new(s->listeners[i].options);
+        if (w->context[i] == NULL)
             return false;
     }
-    return w->tools != NULL;
+    return w->context != NULL;
 }
 
 static void
-free_tools(struct worker *w)
+free_context(struct worker *w)
 {
-    for (size_t i = 0; w->tools != NULL && i < w->shared->door_count; i++)
-        if (w->tools[i] != NULL)
-            w->shared->doors[i].protocol->thread_free(w->tools[i]);
-    mem_free(w->tools);
+    for (size_t i = 0; w->context != NULL && i < w->shared->listener_count; i++)
+        if (w->context[i] != NULL)
+            w->shared->listeners[i].protocol->thread_free(w->context[i]);
+    mem_free(w->context);
 }
 
 enum status
-worker_init(struct worker *w, struct shared *shared, unsigned index)
+worker_init(struct worker *w, struct net_shared *shared, unsigned index)
 {
     memset(w, 0, sizeof(*w));
     w->shared = shared;
     w->index = index;
     w->next_conn = (uint64_t)index << WORKER_SHIFT;
-    w->share.unread_most = shared->unread_most;
-    w->share.unanswered_most = shared->unanswered_most;
+    w->budget.pending_output_max = shared->pending_output_max;
+    w->budget.pending_request_max = shared->pending_request_max;
     init_lists(w);
-    w->bell = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-    w->base = worker_make_base();
+    w->wakeup = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+    w->base = worker_new_event_base();
     w->buffer = mem_try_alloc(WORKER_BUFFER_BYTES);
     w->hand_out = mem_try_calloc(shared->worker_count, sizeof(*w->hand_out));
     if (w->base != NULL)
         timers_init(&w->timers, w->base);
-    enum status status = w->bell < 0 || w->base == NULL ? ST_IO : ST_OK;
-    if (!make_tools(w) || w->buffer == NULL || w->hand_out == NULL)
+    enum status status = w->wakeup < 0 || w->base == NULL ? ST_IO : ST_OK;
+    if (!make_context(w) || w->buffer == NULL || w->hand_out == NULL)
         status = ST_NOMEM;
     if (status != ST_OK)
         log_event(LOG_ERROR, "net.failed", "reason=\"a thread's loop\" error=%s",
@@ -95,7 +95,8 @@ static void
 free_controls(struct mail *mail)
 {
     while (mail != NULL) {
-        struct control *control = CONTAINER_OF(mail, struct control, mail);
+        struct worker_control *control =
+            CONTAINER_OF(mail, struct worker_control, mail);
         mail = mail->next;
         if (control->kind == CONTROL_ARRIVAL)
             arrival_free(CONTAINER_OF(control, struct arrival, control));
@@ -105,12 +106,12 @@ free_controls(struct mail *mail)
 }
 
 static void
-free_parcels(struct mail *mail)
+free_rpcs(struct mail *mail)
 {
     while (mail != NULL) {
-        struct parcel *parcel = CONTAINER_OF(mail, struct parcel, mail);
+        struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
         mail = mail->next;
-        parcel_free(parcel);
+        rpc_free(rpc);
     }
 }
 
@@ -119,19 +120,19 @@ worker_fini(struct worker *w)
 {
     assert(list_is_empty(&w->conns) && list_is_empty(&w->waiting));
     free_controls(mailbox_take(&w->controls));
-    free_parcels(mailbox_take(&w->parcels));
-    free_parcels(w->turn.to_core.first);
+    free_rpcs(mailbox_take(&w->rpcs));
+    free_rpcs(w->tick.to_core.first);
     for (unsigned i = 0; w->hand_out != NULL && i < w->shared->worker_count; i++)
         free_controls(w->hand_out[i].first);
     if (w->base != NULL) {
         timers_fini(&w->timers);
         event_base_free(w->base);
     }
-    if (w->bell >= 0)
-        (void)close(w->bell);
+    if (w->wakeup >= 0)
+        (void)close(w->wakeup);
     map_fini(&w->by_number);
     bytes_fini(&w->spare);
-    free_tools(w);
+    free_context(w);
     mem_free(w->buffer);
     mem_free(w->hand_out);
 }
@@ -139,42 +140,42 @@ worker_fini(struct worker *w)
 uint64_t
 worker_now_ms(struct worker *w)
 {
-    if (w->turn.now_ms == 0)
-        w->turn.now_ms = now_monotonic_ms();
-    return w->turn.now_ms;
+    if (w->tick.now_ms == 0)
+        w->tick.now_ms = now_monotonic_ms();
+    return w->tick.now_ms;
 }
 
 void
-worker_send(struct worker *w, struct parcel *parcel)
+worker_send(struct worker *w, struct rpc_msg *rpc)
 {
-    mail_chain_add(&w->turn.to_core, &parcel->mail);
+    mail_list_add(&w->tick.to_core, &rpc->mail);
 }
 
 void
-worker_ring(struct worker *w)
+worker_wake(struct worker *w)
 {
     uint64_t one = 1;
     ssize_t written;
     do
-        written = write(w->bell, &one, sizeof(one));
+        written = write(w->wakeup, &one, sizeof(one));
     while (written < 0 && errno == EINTR);
     /* EAGAIN: the counter is full, so the bell rings already. */
 }
 
 void
-worker_tell(struct worker *w, struct control *control)
+worker_post(struct worker *w, struct worker_control *control)
 {
-    struct mail_chain chain = {NULL, NULL};
-    mail_chain_add(&chain, &control->mail);
+    struct mail_list chain = {NULL, NULL};
+    mail_list_add(&chain, &control->mail);
     if (mailbox_put(&w->controls, &chain))
-        worker_ring(w);
+        worker_wake(w);
 }
 
 void
 worker_publish_counts(struct worker *w)
 {
-    w->counts.unread_bytes = w->share.unread_bytes;
-    w->counts.unanswered_bytes = w->share.unanswered_bytes;
+    w->counts.pending_output_bytes = w->budget.pending_output_bytes;
+    w->counts.pending_request_bytes = w->budget.pending_bytes;
     const uint64_t *values = (const uint64_t *)(const void *)&w->counts;
     for (size_t i = 0; i < sizeof(w->counts) / sizeof(uint64_t); i++)
         atomic_store_explicit(&w->published.values[i], values[i], memory_order_relaxed);

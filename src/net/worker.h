@@ -22,49 +22,50 @@
 
 /* What all threads of a net share: constant after net_open(), or safe by itself. */
 struct acceptor;
-struct shared {
-    struct net_door *doors; /* but options and addresses, which are net_open()'s */
-    size_t door_count;
+struct net_shared {
+    struct net_listener
+        *listeners; /* but options and addresses, which are net_open()'s */
+    size_t listener_count;
     struct mailbox *core_box;
-    void (*bell_cb)(void *ctx);
-    void *bell_ctx;
+    void (*wakeup_cb)(void *ctx);
+    void *wakeup_ctx;
     struct tls tls;
-    struct directory directory;
+    struct queue_cache queue_cache;
     struct admission admission;
-    struct strangers strangers;
-    uint64_t unread_most; /* of each thread's clients */
-    uint64_t unanswered_most;
-    _Atomic bool is_memory_short;
+    struct preauth preauth;
+    uint64_t pending_output_max; /* of each thread's clients */
+    uint64_t pending_request_max;
+    _Atomic bool has_memory_pressure;
     struct worker *workers;
     unsigned worker_count;
 };
 
 /* An accepted connection on its way: to its thread, or waiting for a leader. */
 struct arrival {
-    struct control control;
+    struct worker_control control;
     struct list_node in_waiting;
     struct timer timer;
     struct worker *worker;
-    unsigned door;
+    unsigned listener;
     struct admission_entry *admission;
     uint64_t accepted_ms;
     int fd;
 };
 
 struct worker {
-    struct shared *shared;
+    struct net_shared *shared;
     unsigned index;
     pthread_t thread;
     struct event_base *base;
 
     /* Other threads put and ring. */
-    int bell; /* eventfd */
-    struct mailbox parcels;
+    int wakeup; /* eventfd */
+    struct mailbox rpcs;
     struct mailbox controls;
 
-    struct event bell_event;
+    struct event wakeup_event;
     struct timers timers;
-    struct stream_turn turn; /* now_ms is 0: not yet asked */
+    struct stream_tick tick; /* now_ms is 0: not yet asked */
 
     struct map by_number; /* connections, by number */
     struct list conns;    /* all of them that are not dead */
@@ -73,7 +74,7 @@ struct worker {
     struct list dirty;    /* connections with new output */
     struct list drained;  /* connections whose backlog can go on */
     struct list dead;     /* connections to be freed at the end of this turn */
-    struct mail_chain *hand_out; /* acceptor only: arrivals for each thread */
+    struct mail_list *hand_out; /* acceptor only: arrivals for each thread */
     uint64_t next_conn;
     struct acceptor *acceptor; /* or NULL: not this thread */
     unsigned handshakes;       /* steps in this turn */
@@ -88,8 +89,8 @@ struct worker {
     uint8_t *buffer;      /* WORKER_BUFFER_BYTES: what was just read */
     struct bytes spare;   /* an output buffer that nobody uses */
     uint64_t fresh_bytes; /* output since it was last flushed */
-    struct share share;
-    void **tools; /* of the protocol of each door */
+    struct thread_budget budget;
+    void **context; /* of the protocol of each door */
 
     struct net_counts counts; /* of this thread */
     struct {
@@ -98,20 +99,20 @@ struct worker {
 };
 
 /* Without locks: for one thread alone. NULL: no memory or descriptor. */
-struct event_base *worker_make_base(void);
+struct event_base *worker_new_event_base(void);
 /* ST_NOMEM, ST_IO (no descriptor). Also makes the event base; no thread is started. */
 enum status
-worker_init(struct worker *w, struct shared *shared, unsigned index) MUST_USE;
+worker_init(struct worker *w, struct net_shared *shared, unsigned index) MUST_USE;
 /* Frees what is left, mail too. Connections are gone already. */
 void worker_fini(struct worker *w);
 
 /* Monotonic ms, the same all through a turn. */
 uint64_t worker_now_ms(struct worker *w);
 /* To the core at the end of this turn; takes it. */
-void worker_send(struct worker *w, struct parcel *parcel);
+void worker_send(struct worker *w, struct rpc_msg *rpc);
 /* Any thread: gives a control to w (takes it), and wakes it. */
-void worker_tell(struct worker *w, struct control *control);
-void worker_ring(struct worker *w); /* any thread */
+void worker_post(struct worker *w, struct worker_control *control);
+void worker_wake(struct worker *w); /* any thread */
 void worker_publish_counts(struct worker *w);
 
 /* Ends an arrival: closes its socket, leaves the admission. NULL is fine. */

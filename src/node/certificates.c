@@ -30,13 +30,12 @@ tell(const char *use, const char *file, int64_t ends_s)
 }
 
 void
-certificates_turn(struct node *n, uint64_t now_ms)
+certificates_tick(struct node *n, uint64_t now_ms)
 {
     if (now_ms < n->certificates_at_ms)
         return;
     n->certificates_at_ms = now_ms + DAY_MS;
-    tell("client", n->config->client_cert,
-         (int64_t)net_certificate_expires_secs(n->net));
+    tell("client", n->config->tls_cert, (int64_t)net_certificate_expires_secs(n->net));
     tell("cluster", n->config->cluster_cert, cluster_certificate_expires_s(n->cluster));
 }
 

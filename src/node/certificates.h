@@ -15,7 +15,7 @@ struct node;
 void certificates_reload(struct node *n);
 /* Once a turn: at the start, after a reload and once a day the log is told of each
  * certificate that ends within CERTIFICATE_WARN_DAYS, or has ended. */
-void certificates_turn(struct node *n, uint64_t now_ms);
+void certificates_tick(struct node *n, uint64_t now_ms);
 
 /* Whole days until ends_s (both UNIX time), rounded down: -1 from the first second
  * after the end on. */

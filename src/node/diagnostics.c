@@ -11,13 +11,13 @@
 
 #include <string.h>
 
-#define ASK_ROUNDS     3     /* the others are asked every so many rounds */
-#define HEALTH_GOOD_MS 15000 /* and believed for so long */
+#define ASK_DIAGNOSTICS 3     /* the others are asked every so many rounds */
+#define HEALTH_VALID_MS 15000 /* and believed for so long */
 
 _Static_assert(RLOG_MEMBERS_MAX <= LIMIT_PEERS, "a survey has room for all members");
 _Static_assert(CERTIFICATE_WARN_DAYS == PROBLEM_CERTIFICATE_DAYS,
                "the log and the problems warn alike");
-_Static_assert(TIMEKEEPER_SKEW_MS == PROBLEM_SKEW_MS,
+_Static_assert(CLUSTER_CLOCK_SKEW_MS == PROBLEM_SKEW_MS,
                "the log and the problems use the same threshold for clock skew");
 
 /* --- Health --- */
@@ -29,7 +29,7 @@ static const char *const HEALTH_NAMES[HEALTH_COUNT] = {
     [HEALTH_DISK_SLOW] = "disk_slow",
     [HEALTH_SYNC_US] = "sync_us",
     [HEALTH_MEMORY_BYTES] = "memory_bytes",
-    [HEALTH_MEMORY_SHORT] = "memory_short",
+    [HEALTH_MEMORY_PRESSURE] = "memory_short",
     [HEALTH_MEMORY_PERCENT] = "memory_percent",
     [HEALTH_CLIENT_CERTIFICATE_MS] = "client_certificate_ms",
     [HEALTH_CLUSTER_CERTIFICATE_MS] = "cluster_certificate_ms",
@@ -40,7 +40,7 @@ static const char *const HEALTH_NAMES[HEALTH_COUNT] = {
 };
 
 static uint64_t
-latest_sync_us(struct rounds *r, const struct histogram *syncs)
+latest_sync_us(struct diagnostics *r, const struct histogram *syncs)
 {
     uint64_t count = histogram_count(syncs) - histogram_count(&r->syncs);
     if (count > 0) {
@@ -56,7 +56,7 @@ take_health(struct node *n, uint64_t health[HEALTH_COUNT])
     const struct state *s = replica_state(n->replica);
     const struct rlog *rlog = replica_rlog(n->replica);
     const struct archive_report *archive = &archiving_status(n->replica)->report;
-    uint64_t kept_bytes = state_kept_bytes(s);
+    uint64_t kept_bytes = state_stored_bytes(s);
     int64_t cluster_end_s = cluster_certificate_expires_s(n->cluster);
     struct disk_status disk;
     disk_get_status(n->disk, &disk);
@@ -65,9 +65,9 @@ take_health(struct node *n, uint64_t health[HEALTH_COUNT])
     health[HEALTH_DISK_FREE_BYTES] = is_known ? disk.free_bytes : 0;
     health[HEALTH_DISK_FULL] = rlog_is_full(rlog);
     health[HEALTH_DISK_SLOW] = rlog_slow_ms(rlog) != 0;
-    health[HEALTH_SYNC_US] = latest_sync_us(&n->rounds, &disk.syncs);
+    health[HEALTH_SYNC_US] = latest_sync_us(&n->diagnostics, &disk.syncs);
     health[HEALTH_MEMORY_BYTES] = n->memory.limit_bytes;
-    health[HEALTH_MEMORY_SHORT] = n->is_memory_short;
+    health[HEALTH_MEMORY_PRESSURE] = n->has_memory_pressure;
     health[HEALTH_MEMORY_PERCENT] =
         n->memory.messages_bytes == 0 ? 0 : 100 * kept_bytes / n->memory.messages_bytes;
     health[HEALTH_CLIENT_CERTIFICATE_MS] = 1000 * net_certificate_expires_secs(n->net);
@@ -84,7 +84,7 @@ take_health(struct node *n, uint64_t health[HEALTH_COUNT])
 }
 
 void
-rounds_write_health(struct node *n, struct bytes *out)
+diagnostics_write_health(struct node *n, struct bytes *out)
 {
     uint64_t health[HEALTH_COUNT];
     struct json_writer w;
@@ -97,32 +97,33 @@ rounds_write_health(struct node *n, struct bytes *out)
 }
 
 /* That of the node, or else the oldest. */
-static struct told_health *
-find_told(struct rounds *r, uint64_t node)
+static struct reported_health *
+find_reported(struct diagnostics *r, uint64_t node)
 {
-    struct told_health *oldest = r->told;
-    for (struct told_health *told = r->told; told < r->told + LIMIT_PEERS; told++) {
-        if (told->node == node)
-            return told;
-        if (told->at_ms < oldest->at_ms)
-            oldest = told;
+    struct reported_health *oldest = r->reported;
+    for (struct reported_health *reported = r->reported;
+         reported < r->reported + LIMIT_PEERS; reported++) {
+        if (reported->node == node)
+            return reported;
+        if (reported->at_ms < oldest->at_ms)
+            oldest = reported;
     }
     return oldest;
 }
 
 void
-rounds_read_health(struct node *n, uint64_t peer, struct slice json)
+diagnostics_read_health(struct node *n, uint64_t peer, struct slice json)
 {
-    struct told_health *told = find_told(&n->rounds, peer);
+    struct reported_health *reported = find_reported(&n->diagnostics, peer);
     struct json_object o;
     json_object_init(&o);
-    bool is_good = utf8_is_valid(json) && json_parse(&o, json) == JSON_IS_OBJECT;
-    *told = (struct told_health){.node = peer, .at_ms = node_now_ms()};
-    for (enum health i = 0; is_good && i < HEALTH_COUNT; i++) {
+    bool is_valid = utf8_is_valid(json) && json_parse(&o, json) == JSON_IS_OBJECT;
+    *reported = (struct reported_health){.node = peer, .at_ms = node_now_ms()};
+    for (enum health i = 0; is_valid && i < HEALTH_COUNT; i++) {
         const struct json_member *m = json_find(&o, HEALTH_NAMES[i]);
         int64_t value = 0;
         if (m != NULL && json_plain_integer(m->value, &value) == ST_OK && value > 0)
-            told->health[i] = (uint64_t)value;
+            reported->health[i] = (uint64_t)value;
     }
     json_object_fini(&o);
 }
@@ -131,34 +132,35 @@ rounds_read_health(struct node *n, uint64_t peer, struct slice json)
 
 /* For how long the leader's log is known to have gone beyond that index. */
 static uint64_t
-lag_ms(const struct rounds *r, uint64_t match_index, uint64_t now_ms)
+lag_ms(const struct diagnostics *r, uint64_t match_index, uint64_t now_ms)
 {
     uint64_t since_ms = now_ms;
-    for (uint64_t ago = 1; ago <= r->count && ago <= ROUNDS_KEPT; ago++) {
-        size_t i = (r->count - ago) % ROUNDS_KEPT;
+    for (uint64_t ago = 1; ago <= r->count && ago <= DIAGNOSTICS_SAMPLES; ago++) {
+        size_t i = (r->count - ago) % DIAGNOSTICS_SAMPLES;
         if (r->log_ends[i].last_index <= match_index)
             break;
         since_ms = r->log_ends[i].at_ms;
     }
-    return facts_age_ms(since_ms, now_ms);
+    return sample_age_ms(since_ms, now_ms);
 }
 
 static void
-take_peer(struct rounds *r,
+take_peer(struct diagnostics *r,
           const struct replica_status *status,
           uint64_t now_ms,
-          struct node_facts *f)
+          struct node_sample *f)
 {
     const struct rlog_status *log = &status->log;
-    const struct told_health *told = find_told(r, f->id);
+    const struct reported_health *reported = find_reported(r, f->id);
     const struct rlog_peer_status *p = log->peers;
     while (p < log->peers + log->peer_count && p->id != f->id)
         p++;
-    f->is_reached = p < log->peers + log->peer_count && p->is_connected;
-    f->role = f->is_reached ? "unknown" : "unreachable";
-    if (f->is_reached && told->node == f->id && now_ms < told->at_ms + HEALTH_GOOD_MS)
-        memcpy(f->health, told->health, sizeof f->health);
-    if (!f->is_reached || !status->is_serving)
+    f->is_connected = p < log->peers + log->peer_count && p->is_connected;
+    f->role = f->is_connected ? "unknown" : "unreachable";
+    if (f->is_connected && reported->node == f->id &&
+        now_ms < reported->at_ms + HEALTH_VALID_MS)
+        memcpy(f->health, reported->health, sizeof f->health);
+    if (!f->is_connected || !status->is_serving)
         return;
     f->role = f->is_voter ? "follower" : "learner";
     f->lag_entries = rlog_peer_lag(log, p);
@@ -172,49 +174,49 @@ look_at_cluster(struct node *n, const struct replica_status *status, uint64_t no
 {
     struct rlog_members members;
     node_members(n, &members);
-    struct cluster_facts c = {
+    struct cluster_sample c = {
         .node = n->config->node_id,
         .is_serving = status->is_serving,
-        .has_room = status->log.has_room,
+        .has_disk_space = status->log.has_capacity,
         .time_skew_ms = status->cluster_skew_ms,
         .node_count = members.count,
     };
     for (uint32_t i = 0; i < members.count; i++) {
-        struct node_facts *f = &c.nodes[i];
+        struct node_sample *f = &c.nodes[i];
         f->id = members.members[i].id;
         f->is_voter = members.members[i].is_voter;
         if (f->id == c.node) {
-            f->is_reached = true;
+            f->is_connected = true;
             f->role = c.is_serving                        ? "leader"
                       : status->log.role == RLOG_FOLLOWER ? "follower"
                                                           : "candidate";
             take_health(n, f->health);
         } else {
-            take_peer(&n->rounds, status, now_ms, f);
+            take_peer(&n->diagnostics, status, now_ms, f);
         }
         c.voters += f->is_voter;
-        c.voters_reached += f->is_voter && f->is_reached;
+        c.voters_connected += f->is_voter && f->is_connected;
     }
-    survey_cluster(&n->rounds.survey, &c, rounds_time_ms(n));
+    monitor_cluster(&n->diagnostics.monitor, &c, diagnostics_time_ms(n));
 }
 
 /* --- Rounds --- */
 
 void
-rounds_init(struct rounds *r)
+diagnostics_init(struct diagnostics *r)
 {
-    *r = (struct rounds){.leadership = 0};
-    survey_init(&r->survey);
+    *r = (struct diagnostics){.leadership = 0};
+    monitor_init(&r->monitor);
 }
 
 void
-rounds_fini(struct rounds *r)
+diagnostics_fini(struct diagnostics *r)
 {
-    survey_clear(&r->survey);
+    monitor_clear(&r->monitor);
 }
 
 uint64_t
-rounds_time_ms(const struct node *n)
+diagnostics_time_ms(const struct node *n)
 {
     const struct broker *b = replica_broker(n->replica);
     return broker_is_leading(b) ? broker_cluster_time_ms(b) : node_wall_ms();
@@ -223,56 +225,57 @@ rounds_time_ms(const struct node *n)
 static void
 look_at_queues(struct node *n)
 {
-    survey_queues(&n->rounds.survey, replica_state(n->replica),
-                  replica_broker(n->replica), rounds_time_ms(n));
+    monitor_queues(&n->diagnostics.monitor, replica_state(n->replica),
+                   replica_broker(n->replica), diagnostics_time_ms(n));
 }
 
 static void
 follow_leadership(struct node *n)
 {
-    struct rounds *r = &n->rounds;
+    struct diagnostics *r = &n->diagnostics;
     uint64_t leadership = broker_is_leading(replica_broker(n->replica))
                               ? replica_lead_count(n->replica)
                               : 0;
     if (leadership == r->leadership)
         return;
-    survey_clear(&r->survey);
+    monitor_clear(&r->monitor);
     r->leadership = leadership;
     r->count = r->due_ms = 0;
 }
 
 bool
-rounds_turn(struct node *n, uint64_t now_ms)
+node_diagnostics_tick(struct node *n, uint64_t now_ms)
 {
-    struct rounds *r = &n->rounds;
+    struct diagnostics *r = &n->diagnostics;
     struct replica_status status;
     follow_leadership(n);
     if (now_ms < r->due_ms)
         return false;
-    r->due_ms = now_ms + SURVEY_ROUND_MS;
+    r->due_ms = now_ms + MONITOR_ROUND_MS;
     replica_get_status(n->replica, &status);
     if (r->leadership == 0 && status.log.leader != 0 && !n->is_removed) {
-        survey_clear(&r->survey);
+        monitor_clear(&r->monitor);
         return false;
     }
     look_at_cluster(n, &status, now_ms);
     if (r->leadership != 0)
         look_at_queues(n);
-    r->log_ends[r->count % ROUNDS_KEPT].at_ms = now_ms;
-    r->log_ends[r->count % ROUNDS_KEPT].last_index = status.log.last_index;
-    return r->count++ % ASK_ROUNDS == 0;
+    r->log_ends[r->count % DIAGNOSTICS_SAMPLES].at_ms = now_ms;
+    r->log_ends[r->count % DIAGNOSTICS_SAMPLES].last_index = status.log.last_index;
+    return r->count++ % ASK_DIAGNOSTICS == 0;
 }
 
-const struct survey *
-rounds_survey(struct node *n)
+const struct monitor *
+diagnostics_monitor(struct node *n)
 {
-    struct rounds *r = &n->rounds;
+    struct diagnostics *r = &n->diagnostics;
     struct replica_status status;
     follow_leadership(n);
     replica_get_status(n->replica, &status);
     look_at_cluster(n, &status, node_now_ms());
-    if (r->survey.at_ms == 0 ||
-        (r->leadership == 0 && rounds_time_ms(n) - r->survey.at_ms >= SURVEY_ROUND_MS))
+    if (r->monitor.at_ms == 0 ||
+        (r->leadership == 0 &&
+         diagnostics_time_ms(n) - r->monitor.at_ms >= MONITOR_ROUND_MS))
         look_at_queues(n);
-    return &r->survey;
+    return &r->monitor;
 }

@@ -50,9 +50,9 @@ uint64_t
 node_snapshot_bytes(const struct node *n)
 {
     struct disk_status s;
-    uint64_t least = n->config->snapshot_min_bytes;
+    uint64_t min = n->config->snapshot_min_bytes;
     disk_get_status(n->disk, &s);
-    if (s.capacity_bytes != 0 && least > s.capacity_bytes / 8)
-        least = s.capacity_bytes / 8;
-    return least;
+    if (s.capacity_bytes != 0 && min > s.capacity_bytes / 8)
+        min = s.capacity_bytes / 8;
+    return min;
 }

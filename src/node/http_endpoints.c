@@ -15,11 +15,11 @@
 #define CODE_OK   200
 #define CODE_NOT  503
 
-struct pages {
+struct endpoints {
     struct node *node; /* core thread, but for its bell */
-    struct ops *ops;
+    struct metrics_http *ops;
     _Atomic bool has_started;
-    _Atomic uint64_t turn_ms;    /* monotonic, of the last turn */
+    _Atomic uint64_t tick_ms;    /* monotonic, of the last turn */
     _Atomic(const char *) stage; /* of the loading; a literal */
     _Atomic uint64_t done;
     _Atomic uint64_t total;
@@ -35,7 +35,7 @@ say(struct bytes *out, int code, const char *text)
 }
 
 static int
-say_loading(const struct pages *p, struct bytes *out, int code)
+say_loading(const struct endpoints *p, struct bytes *out, int code)
 {
     const char *stage = atomic_load(&p->stage);
     bytes_printf(out, "loading: %s, %llu of %llu\n", stage == NULL ? "begun" : stage,
@@ -45,7 +45,7 @@ say_loading(const struct pages *p, struct bytes *out, int code)
 }
 
 static int
-say_no_answer(const struct pages *p, struct bytes *out)
+say_no_reply(const struct endpoints *p, struct bytes *out)
 {
     if (!atomic_load(&p->has_started))
         return say_loading(p, out, CODE_NOT);
@@ -53,15 +53,15 @@ say_no_answer(const struct pages *p, struct bytes *out)
 }
 
 static int
-livez_cb(void *ctx, const struct ops_snapshot *snapshot, struct bytes *out)
+livez_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes *out)
 {
-    const struct pages *p = ctx;
+    const struct endpoints *p = ctx;
     (void)snapshot;
     if (!atomic_load(&p->has_started))
         return say_loading(p, out, CODE_OK);
-    uint64_t turn_ms = atomic_load(&p->turn_ms);
+    uint64_t tick_ms = atomic_load(&p->tick_ms);
     uint64_t now_ms = node_now_ms();
-    uint64_t silent_ms = now_ms > turn_ms ? now_ms - turn_ms : 0;
+    uint64_t silent_ms = now_ms > tick_ms ? now_ms - tick_ms : 0;
     if (silent_ms <= LIMIT_CORE_SILENT_MS)
         return say(out, CODE_OK, "ok");
     bytes_printf(out, "the core loop has not turned for %llu s\n",
@@ -70,9 +70,9 @@ livez_cb(void *ctx, const struct ops_snapshot *snapshot, struct bytes *out)
 }
 
 static int
-startupz_cb(void *ctx, const struct ops_snapshot *snapshot, struct bytes *out)
+startupz_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes *out)
 {
-    const struct pages *p = ctx;
+    const struct endpoints *p = ctx;
     (void)snapshot;
     if (!atomic_load(&p->has_started))
         return say_loading(p, out, CODE_NOT);
@@ -80,42 +80,42 @@ startupz_cb(void *ctx, const struct ops_snapshot *snapshot, struct bytes *out)
 }
 
 static int
-readyz_cb(void *ctx, const struct ops_snapshot *snapshot, struct bytes *out)
+readyz_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes *out)
 {
     const struct metrics *m = (const void *)snapshot;
     if (m == NULL)
-        return say_no_answer(ctx, out);
-    const char *why = metrics_not_ready(m);
-    return why == NULL ? say(out, CODE_OK, "ok") : say(out, CODE_NOT, why);
+        return say_no_reply(ctx, out);
+    const char *reason = metrics_not_ready(m);
+    return reason == NULL ? say(out, CODE_OK, "ok") : say(out, CODE_NOT, reason);
 }
 
 static int
-status_cb(void *ctx, const struct ops_snapshot *snapshot, struct bytes *out)
+status_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes *out)
 {
     const struct metrics *m = (const void *)snapshot;
     if (m != NULL) {
         metrics_json(m, out);
         return CODE_OK;
     }
-    const struct pages *p = ctx;
+    const struct endpoints *p = ctx;
     bytes_printf(out, "{\"ready\":false,\"not_ready\":\"%s\"}\n",
                  atomic_load(&p->has_started) ? "the core does not answer" : "loading");
     return CODE_NOT;
 }
 
 static int
-metrics_cb(void *ctx, const struct ops_snapshot *snapshot, struct bytes *out)
+metrics_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes *out)
 {
     const struct metrics *m = (const void *)snapshot;
     struct process_status process;
     if (m == NULL)
-        return say_no_answer(ctx, out);
+        return say_no_reply(ctx, out);
     process_read(&process);
     metrics_text(m, &process, out);
     return CODE_OK;
 }
 
-static const struct ops_page PAGES[] = {
+static const struct metrics_http_page ENDPOINTS[] = {
     {"/metrics", PROM_CONTENT_TYPE, true, metrics_cb},
     {"/livez", TEXT_TYPE, false, livez_cb},
     {"/readyz", TEXT_TYPE, true, readyz_cb},
@@ -126,12 +126,12 @@ static const struct ops_page PAGES[] = {
 static bool
 ask_cb(void *ctx)
 {
-    struct pages *p = ctx;
-    return atomic_load(&p->has_started) && uv_async_send(&p->node->bell) == 0;
+    struct endpoints *p = ctx;
+    return atomic_load(&p->has_started) && uv_async_send(&p->node->wakeup) == 0;
 }
 
 static void
-free_cb(struct ops_snapshot *snapshot)
+free_cb(struct metrics_http_snapshot *snapshot)
 {
     metrics_free((struct metrics *)(void *)snapshot);
 }
@@ -152,41 +152,44 @@ warn_if_exposed(const char *address)
 }
 
 enum status
-pages_open(struct node *n, struct pages **ret_pages)
+endpoints_open(struct node *n, struct endpoints **ret_endpoints)
 {
     if (n->config->metrics_listen == NULL || n->config->metrics_listen[0] == '\0')
         return ST_OK;
-    struct pages *p = mem_calloc(1, sizeof *p);
+    struct endpoints *p = mem_calloc(1, sizeof *p);
     p->node = n;
-    const struct ops_options options = {
+    const struct metrics_http_options options = {
         .address = n->config->metrics_listen,
-        .pages = PAGES,
-        .page_count = sizeof PAGES / sizeof PAGES[0],
-        .ask_cb = ask_cb,
+        .pages = ENDPOINTS,
+        .page_count = sizeof ENDPOINTS / sizeof ENDPOINTS[0],
+        .request_cb = ask_cb,
         .free_cb = free_cb,
         .ctx = p,
     };
     warn_if_exposed(options.address);
-    enum status st = ops_open(&options, &p->ops);
+    enum status st = metrics_http_open(&options, &p->ops);
     if (st != ST_OK) {
         mem_free(p);
         return st;
     }
-    *ret_pages = p;
+    *ret_endpoints = p;
     return ST_OK;
 }
 
 void
-pages_close(struct pages *p)
+endpoints_close(struct endpoints *p)
 {
     if (p == NULL)
         return;
-    ops_close(p->ops);
+    metrics_http_close(p->ops);
     mem_free(p);
 }
 
 void
-pages_progress(struct pages *p, const char *stage, uint64_t done, uint64_t total)
+endpoints_progress(struct endpoints *p,
+                   const char *stage,
+                   uint64_t done,
+                   uint64_t total)
 {
     if (p == NULL)
         return;
@@ -196,20 +199,20 @@ pages_progress(struct pages *p, const char *stage, uint64_t done, uint64_t total
 }
 
 void
-pages_started(struct pages *p)
+endpoints_started(struct endpoints *p)
 {
     if (p == NULL)
         return;
-    atomic_store(&p->turn_ms, node_now_ms());
+    atomic_store(&p->tick_ms, node_now_ms());
     atomic_store(&p->has_started, true);
 }
 
 void
-pages_turn(struct pages *p, uint64_t now_ms)
+endpoints_tick(struct endpoints *p, uint64_t now_ms)
 {
     if (p == NULL)
         return;
-    atomic_store_explicit(&p->turn_ms, now_ms, memory_order_relaxed);
-    if (ops_is_asked(p->ops))
-        ops_answer(p->ops, &metrics_take(p->node)->snapshot);
+    atomic_store_explicit(&p->tick_ms, now_ms, memory_order_relaxed);
+    if (metrics_http_wants_snapshot(p->ops))
+        metrics_http_reply(p->ops, &metrics_collect(p->node)->snapshot);
 }

@@ -16,17 +16,20 @@
 #include <stdint.h>
 
 struct node;
-struct pages;
+struct endpoints;
 
 /* First of all that a node opens, so that health is told while it loads. Without
- * metrics-listen there are none: *ret_pages is NULL. */
-enum status pages_open(struct node *n, struct pages **ret_pages) MUST_USE;
-void pages_close(struct pages *p); /* NULL is fine, here and below */
+ * metrics-listen there are none: *ret_endpoints is NULL. */
+enum status endpoints_open(struct node *n, struct endpoints **ret_endpoints) MUST_USE;
+void endpoints_close(struct endpoints *p); /* NULL is fine, here and below */
 /* Loading: how far a stage of it (node/progress.h) has come. */
-void pages_progress(struct pages *p, const char *stage, uint64_t done, uint64_t total);
+void endpoints_progress(struct endpoints *p,
+                        const char *stage,
+                        uint64_t done,
+                        uint64_t total);
 /* Everything is open. */
-void pages_started(struct pages *p);
+void endpoints_started(struct endpoints *p);
 /* Once a turn of the core loop: says that it turns, and answers who asked. */
-void pages_turn(struct pages *p, uint64_t now_ms);
+void endpoints_tick(struct endpoints *p, uint64_t now_ms);
 
 #endif

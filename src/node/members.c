@@ -32,8 +32,8 @@ uint64_t
 node_features(const struct node *n)
 {
     return CLUSTER_FEATURE_FORMAT_VERSION(FORMAT_VERSION_CURRENT) |
-           CLUSTER_FEATURE_ORIGIN(n->origin) |
-           (node_is_joining(n) ? CLUSTER_FEATURE_BLANK : 0) |
+           CLUSTER_FEATURE_BACKUP_ID(n->backup_id) |
+           (node_is_joining(n) ? CLUSTER_FEATURE_EMPTY : 0) |
            (rlog_is_new(replica_rlog(n->replica)) ? CLUSTER_FEATURE_NEW : 0);
 }
 
@@ -55,14 +55,14 @@ static void
 follow_members(struct node *n)
 {
     struct rlog_members members;
-    uint64_t stamp = rlog_members_stamp(replica_rlog(n->replica));
+    uint64_t timestamp = rlog_members_generation(replica_rlog(n->replica));
     uint64_t committed = rlog_members_committed(replica_rlog(n->replica));
-    if (stamp == n->members_stamp && committed == n->members_committed)
+    if (timestamp == n->members_generation && committed == n->members_committed)
         return;
     node_members(n, &members);
-    if (stamp != n->members_stamp)
+    if (timestamp != n->members_generation)
         log_members(&members);
-    n->members_stamp = stamp;
+    n->members_generation = timestamp;
     n->members_committed = committed;
     cluster_set_members_index(n->cluster, committed);
     cluster_set_members(n->cluster, &members);
@@ -158,19 +158,19 @@ node_membership(const struct node *n)
 }
 
 void
-node_met_peer(struct node *n, uint64_t peer)
+node_on_peer_hello(struct node *n, uint64_t peer)
 {
     struct cluster_peer_info info;
     if (cluster_peer(n->cluster, peer, &info) != ST_OK ||
-        (info.features & (CLUSTER_FEATURE_NEW | CLUSTER_FEATURE_BLANK)) != 0 ||
-        !rlog_distrust(replica_rlog(n->replica)))
+        (info.features & (CLUSTER_FEATURE_NEW | CLUSTER_FEATURE_EMPTY)) != 0 ||
+        !rlog_mark_empty(replica_rlog(n->replica)))
         return;
     log_event(LOG_WARN, "node.empty_data_dir", "peer=%llu detail=%s consequence=%s",
               (unsigned long long)peer,
               log_quote("this node has only what data init made, and the cluster has "
                         "more"),
               log_quote("no vote before all is here"));
-    if (disk_distrust(n->disk) != ST_OK) {
+    if (disk_mark_empty(n->disk) != ST_OK) {
         log_event(LOG_ERROR, "node.fatal", "detail=%s consequence=exiting",
                   log_quote("meta cannot be written"));
         n->is_failed = true;
@@ -186,7 +186,7 @@ tell_logins(struct node *n, uint64_t peer, const struct bytes *body)
 }
 
 void
-node_tell_logins(struct node *n, uint64_t peer)
+node_send_logins(struct node *n, uint64_t peer)
 {
     struct bytes body = {0};
     auth_put_known(n->auth, &body);
@@ -195,11 +195,11 @@ node_tell_logins(struct node *n, uint64_t peer)
 }
 
 void
-node_tell_new_logins(struct node *n)
+node_send_new_logins(struct node *n)
 {
     struct bytes body = {0};
     struct rlog_members members;
-    if (!auth_put_news(n->auth, &body))
+    if (!auth_put_updates(n->auth, &body))
         return;
     node_members(n, &members);
     for (uint32_t i = 0; i < members.count; i++)

@@ -9,11 +9,11 @@
 void node_members(const struct node *n, struct rlog_members *ret_members);
 /* A peer has said who it is. If it has more than data init made and this node has not,
  * this may be a voter that lost its disk: it gets all before it votes again. */
-void node_met_peer(struct node *n, uint64_t peer);
+void node_on_peer_hello(struct node *n, uint64_t peer);
 /* Logins that were verified here, to the other nodes: once a turn what
  * is new, and all of them to one that came up. */
-void node_tell_new_logins(struct node *n);
-void node_tell_logins(struct node *n, uint64_t peer);
+void node_send_new_logins(struct node *n);
+void node_send_logins(struct node *n, uint64_t peer);
 /* It was made to join, and has nothing yet: it knows no members. */
 bool node_is_joining(const struct node *n);
 /* What the hello says. */

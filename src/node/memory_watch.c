@@ -27,14 +27,15 @@ node_find_memory(struct node *n)
               "limit_bytes=%" PRIu64 " limited_by=%s messages_bytes=%" PRIu64
               " pending_output_bytes=%" PRIu64 " pending_request_bytes=%" PRIu64
               " preauth_bytes=%" PRIu64,
-              m->limit_bytes, m->limited_by, m->messages_bytes, m->net.unread_bytes,
-              m->net.unanswered_bytes, m->net.strangers_bytes);
+              m->limit_bytes, m->limited_by, m->messages_bytes,
+              m->net.pending_output_bytes, m->net.pending_request_bytes,
+              m->net.preauth_bytes);
 }
 
 static void
 set_short(struct node *n, bool is_short, const struct memory_use *use)
 {
-    n->is_memory_short = is_short;
+    n->has_memory_pressure = is_short;
     broker_set_memory(replica_broker(n->replica), !is_short);
     net_set_memory(n->net, !is_short);
     log_event(is_short ? LOG_WARN : LOG_INFO,
@@ -54,13 +55,13 @@ node_watch_memory(struct node *n, uint64_t now_ms)
         return;
     n->memory_at_ms = now_ms + LOOK_EVERY_MS;
     struct memory_use use = memory_use_now();
-    bool is_short = memory_is_short(&n->memory, &use, n->is_memory_short);
+    bool is_short = memory_has_pressure(&n->memory, &use, n->has_memory_pressure);
     if (is_short && now_ms >= n->memory_trim_ms) {
         n->memory_trim_ms = now_ms + TRIM_EVERY_MS;
         mem_trim(); /* much of it may be free already */
         use = memory_use_now();
-        is_short = memory_is_short(&n->memory, &use, n->is_memory_short);
+        is_short = memory_has_pressure(&n->memory, &use, n->has_memory_pressure);
     }
-    if (is_short != n->is_memory_short)
+    if (is_short != n->has_memory_pressure)
         set_short(n, is_short, &use);
 }

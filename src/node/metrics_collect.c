@@ -20,7 +20,7 @@
 /* --- what the core watches --- */
 
 static void
-watch_leader(struct watch *w, const struct rlog_status *log)
+watch_leader(struct commit_watch *w, const struct rlog_status *log)
 {
     if (log->leader == 0 || (log->leader == w->leader && log->term == w->term))
         return;
@@ -30,7 +30,7 @@ watch_leader(struct watch *w, const struct rlog_status *log)
 }
 
 static void
-watch_committed(struct watch *w, const struct rlog_status *log, uint64_t now_ns)
+watch_committed(struct commit_watch *w, const struct rlog_status *log, uint64_t now_ns)
 {
     while (w->count > 0 && w->samples[w->first].index <= log->commit_index) {
         uint64_t took_ns = now_ns - w->samples[w->first].at_ns;
@@ -41,7 +41,7 @@ watch_committed(struct watch *w, const struct rlog_status *log, uint64_t now_ns)
 }
 
 static void
-watch_submitted(struct watch *w, const struct rlog_status *log, uint64_t now_ns)
+watch_submitted(struct commit_watch *w, const struct rlog_status *log, uint64_t now_ns)
 {
     if (log->last_index <= w->last_index)
         return;
@@ -54,7 +54,9 @@ watch_submitted(struct watch *w, const struct rlog_status *log, uint64_t now_ns)
 }
 
 void
-watch_turn(struct watch *w, const struct rlog_status *log, uint64_t now_ns)
+commit_watch_tick(struct commit_watch *w,
+                  const struct rlog_status *log,
+                  uint64_t now_ns)
 {
     watch_leader(w, log);
     if (log->role != RLOG_LEADER) {
@@ -100,7 +102,7 @@ take_queue(const struct broker *b,
     to->totals = q->totals;
     to->delayed = live.columns[STATS_DELAYED];
     to->polls = live.polls;
-    uint64_t elsewhere = q->counts.held + q->counts.dead + to->delayed;
+    uint64_t elsewhere = q->counts.in_flight + q->counts.dead + to->delayed;
     to->waiting = q->counts.messages > elsewhere ? q->counts.messages - elsewhere : 0;
     to->oldest_age_ms = oldest_age_ms(q, now_ms);
     to->backlog_age_ms = backlog_age_ms(q, now_ms);
@@ -111,10 +113,10 @@ take_queue(const struct broker *b,
     to->connections[0][ROLE_ADMIN] = live.columns[STATS_ADMINS];
     to->connections[1][ROLE_PUBLISHER] = live.copy_publishers;
     to->connections[1][ROLE_SUBSCRIBER] = live.copy_subscribers;
-    for (enum run_kind kind = 0; kind < RUN_KINDS; kind++) {
-        const struct queue_run *run = run_running(q, kind);
-        to->runs += run != NULL;
-        to->runs_left += run != NULL ? run->total - run->moved : 0;
+    for (enum task_kind kind = 0; kind < TASK_KINDS; kind++) {
+        const struct queue_task *run = task_running(q, kind);
+        to->tasks += run != NULL;
+        to->tasks_left += run != NULL ? run->total - run->moved : 0;
     }
 }
 
@@ -144,7 +146,7 @@ take_subscription(const struct state *s,
 /* Where there are many queues, those that nobody has used while this node decided are not
  * told about one by one. */
 static bool
-is_told(const struct state *s, const struct broker *b, const struct queue *q)
+is_reported(const struct state *s, const struct broker *b, const struct queue *q)
 {
     struct queue_live live;
     if (s->queue_count <= QUEUES_ALL || q->topic != NULL)
@@ -159,7 +161,7 @@ is_told(const struct state *s, const struct broker *b, const struct queue *q)
 }
 
 struct metrics *
-metrics_take(struct node *n)
+metrics_collect(struct node *n)
 {
     const struct state *s = replica_state(n->replica);
     const struct broker *b = replica_broker(n->replica);
@@ -169,16 +171,16 @@ metrics_take(struct node *n)
     m->node_id = n->config->node_id;
     m->started_ms = n->started_ms;
     replica_get_status(n->replica, &m->replica);
-    m->agreed_index = replica_agreed_index(n->replica);
+    m->verified_index = replica_verified_index(n->replica);
     m->archive = *archiving_status(n->replica);
-    m->archive_shed_bytes = archiving_shed_bytes(n->replica);
+    m->archive_trimmed_bytes = archiving_trimmed_bytes(n->replica);
     disk_get_status(n->disk, &m->disk);
     net_get_counts(n->net, &m->net);
     m->memory = n->memory;
-    m->is_memory_short = n->is_memory_short;
+    m->has_memory_pressure = n->has_memory_pressure;
     m->watch = n->watch;
     rlog_get_members(replica_rlog(n->replica), &m->members);
-    m->takes_clients = n->accepts_clients;
+    m->accepts_clients = n->accepts_clients;
     m->is_stopping = n->stop_until_ms != 0;
     m->membership = node_membership(n);
     m->client_certificate_s = (int64_t)net_certificate_expires_secs(n->net);
@@ -187,11 +189,11 @@ metrics_take(struct node *n)
         m->refusals[code - FAILURE_FIRST] = broker_refusals(b, code);
     uint64_t now_ms = broker_is_leading(b) ? broker_cluster_time_ms(b) : node_wall_ms();
     m->events = *broker_event_totals(b);
-    survey_count(&n->rounds.survey, m->problems);
+    monitor_count(&n->diagnostics.monitor, m->problems);
     m->queues_total = s->queue_count;
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (!is_told(s, b, q))
+        if (!is_reported(s, b, q))
             continue;
         struct metrics_queue *to = &m->queues[m->queue_count++];
         take_queue(b, q, now_ms, to);

@@ -19,18 +19,18 @@
 
 #include <uv.h>
 
-struct archive_task;
+struct archive_scan;
 struct archive_thread;
 struct backup;
 struct command_group;
 struct control;
-struct desk;
-struct directory_row;
-struct pages;
-struct trouble;
+struct http_dispatcher;
+struct queue_cache_row;
+struct endpoints;
+struct log_failure;
 
 /* How far it has come (startup.c). */
-struct start {
+struct startup {
     struct progress progress;
     uint64_t replay_from; /* applied when the log was opened */
     uint64_t replay_done; /* and now */
@@ -39,12 +39,12 @@ struct start {
 };
 
 struct node {
-    struct config *config;   /* borrowed */
-    struct trouble *trouble; /* borrowed: filled in when the log is damaged */
+    struct config *config;           /* borrowed */
+    struct log_failure *log_failure; /* borrowed: filled in when the log is damaged */
     uv_loop_t loop;
     uv_prepare_t prepare;
     uv_timer_t timer;
-    uv_async_t bell; /* net mail, disk completions, verified passwords */
+    uv_async_t wakeup; /* net mail, disk completions, verified passwords */
     uv_signal_t signals[3];
     struct disk *disk;
     struct archive_thread *archive;
@@ -54,24 +54,25 @@ struct node {
     struct auth *auth;
     struct control *control;
     const struct command_group *command_groups; /* The admin commands of this node. */
-    struct desk *desk;                          /* of the admin port */
-    struct archive_task *archive_tasks;
+    struct http_dispatcher *http_dispatcher;    /* of the admin port */
+    struct archive_scan *archive_tasks;
     struct backup *backup; /* being taken, or NULL */
-    uint32_t origin; /* of what the data directory was restored from; 0: it was not */
-    struct pages *pages; /* or NULL: no metrics-listen */
-    struct watch watch;
-    struct rounds rounds;
+    uint32_t
+        backup_id; /* of what the data directory was restored from; 0: it was not */
+    struct endpoints *endpoints; /* or NULL: no metrics-listen */
+    struct commit_watch watch;
+    struct diagnostics diagnostics;
     struct mailbox box;
-    struct mail *mail;      /* taken out of the box, not yet handled */
-    uint64_t known_leader;  /* its node id, or 0 if no leader is known */
-    bool accepts_clients;   /* false while new connections wait for a leader */
-    uint64_t members_stamp; /* of those that cluster knows */
+    struct mail *mail;           /* taken out of the box, not yet handled */
+    uint64_t known_leader;       /* its node id, or 0 if no leader is known */
+    bool accepts_clients;        /* false while new connections wait for a leader */
+    uint64_t members_generation; /* of those that cluster knows */
     uint64_t members_committed;
     uint64_t members_at_ms; /* when the others' refusals are looked at next */
     bool is_removed;        /* the others turn it away */
-    uint64_t directory_version;
-    struct directory_row *directory; /* the queues that net knows */
-    size_t directory_count;
+    uint64_t queue_cache_version;
+    struct queue_cache_row *queue_cache; /* the queues that net knows */
+    size_t queue_cache_count;
     struct keyring keyring; /* access keys */
     uint64_t traffic_at_ms; /* when their bytes are looked at next */
     uint64_t traffic_bytes; /* of all clients, as it was then */
@@ -83,11 +84,11 @@ struct node {
     uint64_t stop_until_ms;      /* to hand over; 0: not stopping */
     uint64_t drain_until_ms;     /* 0: not draining */
     struct notify notify;
-    struct start start;
+    struct startup startup;
     bool is_failed;     /* fail-stop: the process must exit with 1 */
     bool was_disk_full; /* as the log was told */
     bool was_disk_slow;
-    bool is_memory_short;
+    bool has_memory_pressure;
 };
 
 uint64_t node_now_ms(void);  /* monotonic */

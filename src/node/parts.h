@@ -5,7 +5,7 @@
 #include "node/node.h"
 
 /* startup.c: what the data directory was restored from. */
-void node_read_origin(struct node *n);
+void node_read_backup_id(struct node *n);
 /* disk.c: once a turn; the least log size that asks for a snapshot. */
 void node_watch_disk(struct node *n);
 uint64_t node_snapshot_bytes(const struct node *n);

@@ -11,22 +11,22 @@
 #define EXTEND_MS     30000 /* from one word to the next */
 
 void
-progress_note(struct progress *p,
-              struct notify *notify,
-              const char *stage,
-              uint64_t done,
-              uint64_t total,
-              uint64_t now_ms)
+progress_update(struct progress *p,
+                struct notify *notify,
+                const char *stage,
+                uint64_t done,
+                uint64_t total,
+                uint64_t now_ms)
 {
     char status[96];
     if (p->stage != stage) {
         p->stage = stage;
-        p->begin_ms = p->told_ms = now_ms;
+        p->begin_ms = p->reported_ms = now_ms;
         return;
     }
-    if (now_ms - p->told_ms < TELL_EVERY_MS)
+    if (now_ms - p->reported_ms < TELL_EVERY_MS)
         return;
-    p->told_ms = now_ms;
+    p->reported_ms = now_ms;
     log_event(LOG_INFO, "start.progress", "stage=%s done=%" PRIu64 " total=%" PRIu64,
               stage, done, total);
     (void)snprintf(status, sizeof status, "Starting: %s, %" PRIu64 " of %" PRIu64,

@@ -15,17 +15,17 @@
 struct progress {
     const char *stage; /* NULL: none yet */
     uint64_t begin_ms;
-    uint64_t told_ms;
+    uint64_t reported_ms;
 };
 
 /* done of total; now_ms is monotonic. stage is a literal; the first call of
  * a stage begins it. */
-void progress_note(struct progress *p,
-                   struct notify *notify,
-                   const char *stage,
-                   uint64_t done,
-                   uint64_t total,
-                   uint64_t now_ms);
+void progress_update(struct progress *p,
+                     struct notify *notify,
+                     const char *stage,
+                     uint64_t done,
+                     uint64_t total,
+                     uint64_t now_ms);
 /* The present stage is over: one line says how long it took. */
 void progress_end(struct progress *p, uint64_t total, uint64_t now_ms);
 

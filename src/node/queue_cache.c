@@ -8,7 +8,7 @@
 
 #define TRAFFIC_MS 1000
 
-struct directory_row {
+struct queue_cache_row {
     uint32_t number;
     uint64_t sent; /* bytes, as far as they were told to the broker */
     uint64_t received;
@@ -38,25 +38,25 @@ set_queue(struct node *n, const struct queue *q)
 /* Both the rows and the queues ascend by number. Only queues that have changed since
  * the last time are told about. */
 void
-directory_sync(struct node *n)
+node_sync_queue_cache(struct node *n)
 {
     const struct state *s = replica_state(n->replica);
-    struct directory_row *old = n->directory;
-    const struct directory_row *end = old == NULL ? NULL : old + n->directory_count;
-    uint64_t known = n->directory_version;
-    if (known == s->directory_version)
+    struct queue_cache_row *old = n->queue_cache;
+    const struct queue_cache_row *end = old == NULL ? NULL : old + n->queue_cache_count;
+    uint64_t known = n->queue_cache_version;
+    if (known == s->queue_cache_version)
         return;
-    n->directory_version = s->directory_version;
-    n->directory_count = 0;
-    n->directory = mem_calloc(s->queue_count + 1u, sizeof *n->directory);
-    const struct directory_row *next = old;
+    n->queue_cache_version = s->queue_cache_version;
+    n->queue_cache_count = 0;
+    n->queue_cache = mem_calloc(s->queue_count + 1u, sizeof *n->queue_cache);
+    const struct queue_cache_row *next = old;
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        struct directory_row *row = &n->directory[n->directory_count++];
+        struct queue_cache_row *row = &n->queue_cache[n->queue_cache_count++];
         for (; next < end && next->number < q->number; next++)
             net_remove_queue(n->net, next->number);
         bool is_known = next < end && next->number == q->number;
-        *row = is_known ? *next++ : (struct directory_row){.number = q->number};
+        *row = is_known ? *next++ : (struct queue_cache_row){.number = q->number};
         if (!is_known || q->changed > known)
             set_queue(n, q);
     }
@@ -66,7 +66,7 @@ directory_sync(struct node *n)
 }
 
 void
-directory_count_traffic(struct node *n, uint64_t now_ms)
+node_count_traffic(struct node *n, uint64_t now_ms)
 {
     if (now_ms < n->traffic_at_ms)
         return;
@@ -77,8 +77,8 @@ directory_count_traffic(struct node *n, uint64_t now_ms)
     if (total == n->traffic_bytes)
         return; /* no queue can have any */
     n->traffic_bytes = total;
-    for (size_t i = 0; i < n->directory_count; i++) {
-        struct directory_row *row = &n->directory[i];
+    for (size_t i = 0; i < n->queue_cache_count; i++) {
+        struct queue_cache_row *row = &n->queue_cache[i];
         uint64_t sent = 0;
         uint64_t received = 0;
         if (net_get_traffic(n->net, row->number, &sent, &received) != ST_OK)

@@ -6,10 +6,10 @@
 #include "node/node.h"
 
 /* Once a turn, before parcels leave: so that a setting is in force everywhere before
- * the reply that confirms it. Costs nothing while state->directory_version stands
+ * the reply that confirms it. Costs nothing while state->queue_cache_version stands
  * still. */
-void directory_sync(struct node *n);
+void node_sync_queue_cache(struct node *n);
 /* Once a second: bytes on the clients' sockets go into the queues' usage. */
-void directory_count_traffic(struct node *n, uint64_t now_ms);
+void node_count_traffic(struct node *n, uint64_t now_ms);
 
 #endif

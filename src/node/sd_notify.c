@@ -107,7 +107,7 @@ notify_extend(struct notify *n, uint64_t extend_ms, const char *status)
 }
 
 void
-notify_turn(struct notify *n, uint64_t now_ms)
+notify_tick(struct notify *n, uint64_t now_ms)
 {
     if (n->fd < 0 || n->watchdog_ms == 0 || now_ms < n->next_ms)
         return;

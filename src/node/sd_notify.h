@@ -30,7 +30,7 @@ void notify_stopping(struct notify *n);
 /* The start, or the catching up, goes on for at most so long without another word. */
 void notify_extend(struct notify *n, uint64_t extend_ms, const char *status);
 /* A turn of the loop. */
-void notify_turn(struct notify *n, uint64_t now_ms);
+void notify_tick(struct notify *n, uint64_t now_ms);
 /* By when there must be another turn; UINT64_MAX: no watchdog. */
 uint64_t notify_deadline(const struct notify *n);
 

@@ -10,21 +10,22 @@ void
 node_scan_progress_cb(void *ctx, uint64_t done, uint64_t total)
 {
     struct node *n = ctx;
-    progress_note(&n->start.progress, &n->notify, "log", done, total, node_now_ms());
-    pages_progress(n->pages, "log", done, total);
+    progress_update(&n->startup.progress, &n->notify, "log", done, total,
+                    node_now_ms());
+    endpoints_progress(n->endpoints, "log", done, total);
     if (done == total)
-        progress_end(&n->start.progress, total, node_now_ms());
+        progress_end(&n->startup.progress, total, node_now_ms());
 }
 
 void
 node_load_progress_cb(void *ctx, uint64_t done, uint64_t total)
 {
     struct node *n = ctx;
-    progress_note(&n->start.progress, &n->notify, "snapshot", done, total,
-                  node_now_ms());
-    pages_progress(n->pages, "snapshot", done, total);
+    progress_update(&n->startup.progress, &n->notify, "snapshot", done, total,
+                    node_now_ms());
+    endpoints_progress(n->endpoints, "snapshot", done, total);
     if (done == total)
-        progress_end(&n->start.progress, total, node_now_ms());
+        progress_end(&n->startup.progress, total, node_now_ms());
 }
 
 void
@@ -32,10 +33,10 @@ node_begin_replay(struct node *n)
 {
     struct rlog_status s;
     rlog_get_status(replica_rlog(n->replica), &s);
-    n->start.replay_from = n->start.replay_done = s.applied_index;
-    n->start.replay_to = s.last_index;
-    n->start.is_replaying = s.last_index > s.applied_index;
-    if (n->start.is_replaying)
+    n->startup.replay_from = n->startup.replay_done = s.applied_index;
+    n->startup.replay_to = s.last_index;
+    n->startup.is_replaying = s.last_index > s.applied_index;
+    if (n->startup.is_replaying)
         mem_load_begin();
 }
 
@@ -43,7 +44,7 @@ node_begin_replay(struct node *n)
 static void
 watch_replay(struct node *n, uint64_t now_ms)
 {
-    struct start *start = &n->start;
+    struct startup *start = &n->startup;
     struct rlog_status s;
     rlog_get_status(replica_rlog(n->replica), &s);
     mem_load_step();
@@ -55,8 +56,8 @@ watch_replay(struct node *n, uint64_t now_ms)
     if (s.applied_index < start->replay_to) {
         /* Who has no leader waits in silence. */
         if (s.applied_index > start->replay_done)
-            progress_note(&start->progress, &n->notify, "replay",
-                          s.applied_index - start->replay_from, total, now_ms);
+            progress_update(&start->progress, &n->notify, "replay",
+                            s.applied_index - start->replay_from, total, now_ms);
         start->replay_done = s.applied_index;
         return;
     }
@@ -68,18 +69,18 @@ watch_replay(struct node *n, uint64_t now_ms)
 void
 node_watch_start(struct node *n, uint64_t now_ms)
 {
-    if (n->start.is_replaying)
+    if (n->startup.is_replaying)
         watch_replay(n, now_ms);
-    notify_turn(&n->notify, now_ms);
+    notify_tick(&n->notify, now_ms);
 }
 
 void
-node_read_origin(struct node *n)
+node_read_backup_id(struct node *n)
 {
-    uint8_t origin[DISK_ORIGIN_BYTES];
-    enum status st = disk_read_origin(n->config->data_dir, origin);
+    uint8_t origin[DISK_BACKUP_ID_BYTES];
+    enum status st = disk_read_backup_id(n->config->data_dir, origin);
     if (st == ST_OK)
-        n->origin = get_u32(origin) | 1; /* 0 says that it was not */
+        n->backup_id = get_u32(origin) | 1; /* 0 says that it was not */
     else if (st != ST_NOTFOUND)
         log_event(LOG_WARN, "origin.unreadable", "status=%s consequence=%s",
                   log_quote(status_name(st)),

@@ -29,29 +29,29 @@ is_readable(const struct config *c, const char *key, const char *file)
 {
     char byte;
     int fd = open(file, O_RDONLY | O_CLOEXEC);
-    bool is_good = fd >= 0 && read(fd, &byte, 1) >= 0;
-    if (!is_good)
+    bool is_valid = fd >= 0 && read(fd, &byte, 1) >= 0;
+    if (!is_valid)
         (void)complain(c, key, file, strerror(errno));
     if (fd >= 0)
         (void)close(fd);
-    return is_good;
+    return is_valid;
 }
 
 static bool
 check_client_files(const struct config *c)
 {
     struct tls_fault fault;
-    bool is_good = is_readable(c, "tls-cert", c->client_cert);
-    is_good = is_readable(c, "tls-key", c->client_key) && is_good;
-    if (!is_good)
+    bool is_valid = is_readable(c, "tls-cert", c->tls_cert);
+    is_valid = is_readable(c, "tls-key", c->tls_key) && is_valid;
+    if (!is_valid)
         return false;
-    if (tls_check(c->client_cert, c->client_key, c->amqp_client_ca, &fault) == ST_OK)
+    if (tls_check(c->tls_cert, c->tls_key, c->amqp_client_ca, &fault) == ST_OK)
         return true;
     if (fault.file != NULL && fault.file == c->amqp_client_ca)
         return complain(c, "amqp-client-ca", fault.file, fault.reason);
-    bool is_key = fault.file == c->client_key;
+    bool is_key = fault.file == c->tls_key;
     return complain(c, is_key ? "tls-key" : "tls-cert",
-                    is_key ? c->client_key : c->client_cert,
+                    is_key ? c->tls_key : c->tls_cert,
                     fault.is_mismatch ? "it is not the key of tls-cert" : fault.reason);
 }
 
@@ -62,18 +62,18 @@ check_cluster_files(const struct config *c)
                                                 .ca_file = c->cluster_ca,
                                                 .cert_file = c->cluster_cert,
                                                 .key_file = c->cluster_key};
-    struct tls *t = NULL;
-    char why[TLS_WHY_MAX];
-    bool is_good = is_readable(c, "cluster-ca", c->cluster_ca);
-    is_good = is_readable(c, "cluster-cert", c->cluster_cert) && is_good;
-    is_good = is_readable(c, "cluster-key", c->cluster_key) && is_good;
-    if (!is_good)
+    struct cluster_tls *t = NULL;
+    char reason[TLS_REASON_MAX];
+    bool is_valid = is_readable(c, "cluster-ca", c->cluster_ca);
+    is_valid = is_readable(c, "cluster-cert", c->cluster_cert) && is_valid;
+    is_valid = is_readable(c, "cluster-key", c->cluster_key) && is_valid;
+    if (!is_valid)
         return false;
-    if (cluster_tls_open(&options, why, &t) != ST_OK) {
+    if (cluster_tls_open(&options, reason, &t) != ST_OK) {
         (void)fprintf(stderr,
                       "holdfastd: %s: cluster-ca, cluster-cert, cluster-key: "
                       "%s\n",
-                      c->file, why);
+                      c->file, reason);
         return false;
     }
     cluster_tls_free(t);
@@ -82,13 +82,13 @@ check_cluster_files(const struct config *c)
 
 /* May files be made in the folder that file is in? errno, or 0. */
 static int
-try_folder(const char *file)
+try_dir(const char *file)
 {
     const char *slash = strrchr(file, '/');
     size_t size = slash == NULL ? 0 : (size_t)(slash - file) + 1;
-    char *folder = size == 0 ? strdup(".") : strndup(file, size);
-    int error = folder == NULL || access(folder, W_OK | X_OK) != 0 ? errno : 0;
-    free(folder);
+    char *dir = size == 0 ? strdup(".") : strndup(file, size);
+    int error = dir == NULL || access(dir, W_OK | X_OK) != 0 ? errno : 0;
+    free(dir);
     return error;
 }
 
@@ -110,7 +110,7 @@ check_log_file(const struct config *c)
 {
     if (c->log_file[0] == '\0' || access(c->log_file, W_OK) == 0)
         return true;
-    int error = errno == ENOENT ? try_folder(c->log_file) : errno;
+    int error = errno == ENOENT ? try_dir(c->log_file) : errno;
     return error == 0 || complain(c, "log-file", c->log_file, strerror(error));
 }
 
@@ -123,7 +123,7 @@ check_control_socket(const struct config *c)
                          strncmp(socket, c->data_dir, strlen(c->data_dir)) == 0;
     if (strlen(socket) >= sizeof((struct sockaddr_un *)NULL)->sun_path)
         return complain(c, "control-socket", socket, strerror(ENAMETOOLONG));
-    int error = try_folder(socket);
+    int error = try_dir(socket);
     return error == 0 || (error == ENOENT && is_made_later) ||
            complain(c, "control-socket", socket, strerror(error));
 }
@@ -132,30 +132,30 @@ static bool
 check_read(const struct config *c)
 {
     char boot_id[256];
-    bool is_good = is_readable(c, "--config", c->file);
+    bool is_valid = is_readable(c, "--config", c->file);
     if (config_boot_id(c->boot_id_file, boot_id, sizeof boot_id) != ST_OK)
-        is_good = complain(c, "boot-id-file", c->boot_id_file, strerror(errno));
-    return is_good;
+        is_valid = complain(c, "boot-id-file", c->boot_id_file, strerror(errno));
+    return is_valid;
 }
 
 int
 config_check(const struct config *c, const char *user)
 {
     struct config_user as;
-    bool is_good = config_listen_check(c);
+    bool is_valid = config_listen_check(c);
     if (config_user_become(c, user, &as) != ST_OK)
         return EXIT_FAILED;
-    is_good = check_read(c) && is_good;
+    is_valid = check_read(c) && is_valid;
     const char *cwd = as.cwd + (as.cwd[0] == '-'); /* systemd's "may be missing" */
     if (cwd[0] == '/' && chdir(cwd) != 0 && cwd == as.cwd)
-        is_good = complain(c, "WorkingDirectory", cwd, strerror(errno));
-    is_good = check_client_files(c) && is_good;
-    is_good = check_cluster_files(c) && is_good;
-    is_good = check_data_dir(c) && is_good;
-    is_good = check_log_file(c) && is_good;
-    is_good = check_control_socket(c) && is_good;
-    (void)fprintf(is_good ? stdout : stderr, "%s%s: %s, looked at as user %s (%s)\n",
-                  is_good ? "" : "holdfastd: ", c->file, is_good ? "good" : "not good",
-                  as.name, as.why);
-    return is_good ? EXIT_DONE : EXIT_FAILED;
+        is_valid = complain(c, "WorkingDirectory", cwd, strerror(errno));
+    is_valid = check_client_files(c) && is_valid;
+    is_valid = check_cluster_files(c) && is_valid;
+    is_valid = check_data_dir(c) && is_valid;
+    is_valid = check_log_file(c) && is_valid;
+    is_valid = check_control_socket(c) && is_valid;
+    (void)fprintf(is_valid ? stdout : stderr, "%s%s: %s, looked at as user %s (%s)\n",
+                  is_valid ? "" : "holdfastd: ", c->file,
+                  is_valid ? "good" : "not good", as.name, as.reason);
+    return is_valid ? EXIT_DONE : EXIT_FAILED;
 }

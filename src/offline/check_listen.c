@@ -26,7 +26,7 @@ struct places {
     const struct config *config;
     struct place items[PLACES_MAX];
     size_t count;
-    bool is_good;
+    bool is_valid;
 };
 
 static void
@@ -34,7 +34,7 @@ complain(struct places *p, const char *key, const char *text, const char *what)
 {
     (void)fprintf(stderr, "holdfastd: %s: %s: %s: %s\n", p->config->file, key, text,
                   what);
-    p->is_good = false;
+    p->is_valid = false;
 }
 
 /* The addresses of host; is_numeric: it may not be a name. */
@@ -47,7 +47,7 @@ add(struct places *p,
 {
     struct socket_address found[OF_ONE_NAME_MAX];
     size_t count = 0;
-    if (socket_look_up(host, port, is_numeric, found, OF_ONE_NAME_MAX, &count) !=
+    if (socket_resolve(host, port, is_numeric, found, OF_ONE_NAME_MAX, &count) !=
         ST_OK) {
         complain(p, place.key, place.text,
                  is_numeric ? "an IP address and a port are wanted, as in 0.0.0.0:9443"
@@ -185,7 +185,7 @@ check_machine(struct places *p)
 bool
 config_listen_check(const struct config *c)
 {
-    struct places p = {.config = c, .is_good = true};
+    struct places p = {.config = c, .is_valid = true};
     add_all(&p, "websocket-listen", &c->websocket_listen);
     add_all(&p, "sqs-listen", &c->sqs_listen);
     add_all(&p, "sqs-tls-listen", &c->sqs_tls_listen);
@@ -197,5 +197,5 @@ config_listen_check(const struct config *c)
     add_plain(&p, "metrics-listen", c->metrics_listen);
     check_ports(&p);
     check_machine(&p);
-    return p.is_good;
+    return p.is_valid;
 }

@@ -17,11 +17,11 @@
 #define PATH_BYTES 512
 
 /* Where systemd looks for units; the first that has it counts. */
-static const char *const FOLDERS[] = {
+static const char *const DIRS[] = {
     "/etc/systemd/system",     "/run/systemd/system", "/usr/local/lib/systemd/system",
     "/usr/lib/systemd/system", "/lib/systemd/system",
 };
-#define FOLDER_COUNT (sizeof FOLDERS / sizeof FOLDERS[0])
+#define DIR_COUNT (sizeof DIRS / sizeof DIRS[0])
 
 static bool
 is_same_file(const char *a, const char *b)
@@ -73,10 +73,10 @@ read_snippets(const char *root,
               bool *is_ours)
 {
     char pattern[PATH_BYTES];
-    for (size_t i = FOLDER_COUNT; i-- > 0;) {
+    for (size_t i = DIR_COUNT; i-- > 0;) {
         glob_t found;
         (void)snprintf(pattern, sizeof pattern, "%s%s/" UNIT ".d/*.conf", root,
-                       FOLDERS[i]);
+                       DIRS[i]);
         if (glob(pattern, 0, NULL, &found) != 0)
             continue;
         for (size_t k = 0; k < found.gl_pathc; k++)
@@ -93,14 +93,14 @@ config_user_of_unit(const char *root, const char *config, struct config_user *re
     bool is_ours = false;
     size_t i = 0;
     do {
-        if (i == FOLDER_COUNT)
+        if (i == DIR_COUNT)
             return ST_NOTFOUND;
-        (void)snprintf(path, sizeof path, "%s%s/" UNIT, root, FOLDERS[i++]);
+        (void)snprintf(path, sizeof path, "%s%s/" UNIT, root, DIRS[i++]);
     } while (!read_unit(path, config, &u, &is_ours));
     read_snippets(root, config, &u, &is_ours);
     if (!is_ours)
         return ST_NOTFOUND;
-    (void)snprintf(u.why, sizeof u.why, "%s", path);
+    (void)snprintf(u.reason, sizeof u.reason, "%s", path);
     *ret_user = u;
     return ST_OK;
 }
@@ -138,18 +138,19 @@ choose(const struct config *c, const char *named, struct config_user *u)
     struct stat data;
     if (named != NULL) {
         (void)snprintf(u->name, sizeof u->name, "%s", named);
-        (void)snprintf(u->why, sizeof u->why, "--user");
+        (void)snprintf(u->reason, sizeof u->reason, "--user");
     } else if (geteuid() != 0) {
         name_id(geteuid(), u);
-        (void)snprintf(u->why, sizeof u->why, "who runs this");
+        (void)snprintf(u->reason, sizeof u->reason, "who runs this");
     } else if (config_user_of_unit("", c->file, u) == ST_OK) {
         return;
     } else if (stat(c->data_dir, &data) == 0) {
         name_id(data.st_uid, u);
-        (void)snprintf(u->why, sizeof u->why, "the owner of %.400s", c->data_dir);
+        (void)snprintf(u->reason, sizeof u->reason, "the owner of %.400s", c->data_dir);
     } else {
         name_id(0, u);
-        (void)snprintf(u->why, sizeof u->why, "who runs this; --user names another");
+        (void)snprintf(u->reason, sizeof u->reason,
+                       "who runs this; --user names another");
     }
 }
 
@@ -164,7 +165,7 @@ config_user_become(const struct config *c,
     gid_t gid;
     if (!find(ret_user->name, &uid, &gid)) {
         (void)fprintf(stderr, "holdfastd: there is no user '%s' (%s)\n", ret_user->name,
-                      ret_user->why);
+                      ret_user->reason);
         return ST_DENIED;
     }
     if (uid == geteuid())
@@ -172,7 +173,7 @@ config_user_become(const struct config *c,
     if (initgroups(ret_user->name, gid) != 0 || setresgid(gid, gid, gid) != 0 ||
         setresuid(uid, uid, uid) != 0) {
         (void)fprintf(stderr, "holdfastd: only root can look as user '%s' (%s): %s\n",
-                      ret_user->name, ret_user->why, strerror(errno));
+                      ret_user->name, ret_user->reason, strerror(errno));
         return ST_DENIED;
     }
     return ST_OK;

@@ -5,14 +5,14 @@
 
 #include "config/config.h"
 
-#define USER_NAME_BYTES 64
-#define USER_CWD_BYTES  256
-#define USER_WHY_BYTES  512
+#define USER_NAME_BYTES   64
+#define USER_CWD_BYTES    256
+#define USER_REASON_BYTES 512
 
 struct config_user {
     char name[USER_NAME_BYTES];
-    char cwd[USER_CWD_BYTES]; /* where the unit starts it; "": not known */
-    char why[USER_WHY_BYTES]; /* how it is known, for the person who asked */
+    char cwd[USER_CWD_BYTES];       /* where the unit starts it; "": not known */
+    char reason[USER_REASON_BYTES]; /* how it is known, for the person who asked */
 };
 
 /* Becomes, for good, the user that is named; else that of the systemd unit

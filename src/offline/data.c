@@ -57,7 +57,7 @@ data_become_owner(const char *dir)
 }
 
 int
-data_give_file(const char *path, const char *dir)
+data_chown_file(const char *path, const char *dir)
 {
     struct stat owner;
     if (geteuid() != 0 || !find_owner(dir, &owner) || owner.st_uid == 0 ||
@@ -104,14 +104,14 @@ found_cb(void *ctx, const struct disk_finding *f)
     struct listing *l = ctx;
     if (!l->is_json) {
         (void)printf("%-40s %-8s %s\n", f->file, f->is_damaged ? "DAMAGED" : "good",
-                     f->what);
+                     f->detail);
         return;
     }
     json_object_begin(&l->w, NULL);
     json_put_string(&l->w, "file", f->file);
     json_put_string(&l->w, "kind", KIND_NAMES[f->kind]);
     json_put_bool(&l->w, "ok", !f->is_damaged);
-    json_put_string(&l->w, "detail", f->what);
+    json_put_string(&l->w, "detail", f->detail);
     if (f->kind == DISK_FILE_SEGMENT) {
         json_put_u64(&l->w, "records", f->records);
         json_put_u64(&l->w, "first_index", f->first_index);
@@ -132,9 +132,9 @@ end_json(struct listing *l, const struct disk_verdict *v, const struct log_trial
     struct json_writer *w = &l->w;
     json_array_end(w);
     log_trial_put_json(trial, w, "failed_records");
-    json_put_bool(w, "ok", v->why == ST_OK && v->damaged_files == 0);
-    json_put_bool(w, "starts", v->why == ST_OK);
-    if (v->why != ST_OK)
+    json_put_bool(w, "ok", v->status == ST_OK && v->damaged_files == 0);
+    json_put_bool(w, "starts", v->status == ST_OK);
+    if (v->status != ST_OK)
         json_put_string(w, "damage", v->error.text);
     json_put_u64(w, "node", v->node_id);
     json_put_u64(w, "members", v->members.count);
@@ -174,7 +174,7 @@ print_verdict(const struct disk_verdict *v, const struct log_trial *trial)
         (void)printf("These log records cannot be applied:\n%.*s", (int)failures.size,
                      (const char *)failures.data);
     bytes_fini(&failures);
-    if (v->why != ST_OK)
+    if (v->status != ST_OK)
         (void)printf("damaged: %s\n", v->error.text);
     else if (v->damaged_files > 0)
         (void)printf("damaged, but the node starts without what is damaged\n");
@@ -206,7 +206,7 @@ check_log(const struct disk_options *disk,
     }
     if (st != ST_CORRUPT && st != ST_VERSION)
         return st;
-    v->why = st;
+    v->status = st;
     return ST_OK;
 }
 
@@ -223,7 +223,7 @@ data_check(const struct data_options *options)
     json_put_string(&l.w, "dir", options->dir);
     json_array_begin(&l.w, "files");
     enum status st = disk_check(&disk, found_cb, &l, &v);
-    if (st == ST_OK && v.why == ST_OK)
+    if (st == ST_OK && v.status == ST_OK)
         st = check_log(&disk, &v, &trial);
     if (st != ST_OK) {
         log_trial_fini(&trial);
@@ -239,20 +239,20 @@ data_check(const struct data_options *options)
         print_verdict(&v, &trial);
     }
     log_trial_fini(&trial);
-    return v.why == ST_OK && v.damaged_files == 0 ? EXIT_DONE : EXIT_FAILED;
+    return v.status == ST_OK && v.damaged_files == 0 ? EXIT_DONE : EXIT_FAILED;
 }
 
 /* --- repair --- */
 
 static bool
-is_nothing(const struct disk_mend *m)
+is_nothing(const struct disk_repair *m)
 {
-    return m->is_possible && !m->is_meta && !m->drops_images && m->drop_below == 0 &&
+    return m->is_possible && !m->is_meta && !m->drops_snapshots && m->drop_below == 0 &&
            m->cut_segment == 0 && !m->is_boot;
 }
 
 static void
-say_lost(const struct disk_mend *m)
+print_lost(const struct disk_repair *m)
 {
     if (m->lost_first == 0)
         (void)fprintf(stderr, "Nothing is lost.\n");
@@ -271,21 +271,21 @@ say_lost(const struct disk_mend *m)
 }
 
 static void
-say_plan(const struct disk_mend *m, const char *dir)
+print_plan(const struct disk_repair *m, const char *dir)
 {
-    (void)fprintf(stderr, "%s: %s\n", dir, m->why);
+    (void)fprintf(stderr, "%s: %s\n", dir, m->reason);
     if (m->is_meta)
         (void)fprintf(
             stderr, "Both copies of meta are made anew, with term %llu and no vote.\n",
             (unsigned long long)m->term);
-    if (m->drops_images && m->keep_image == 0)
+    if (m->drops_snapshots && m->keep_snapshot == 0)
         (void)fprintf(stderr, "The damaged snapshot is given up; the log has all.\n");
-    else if (m->drops_images)
+    else if (m->drops_snapshots)
         (void)fprintf(
             stderr,
             "The damaged snapshot is given up; the one before it, up to entry "
             "%llu, and the log have all.\n",
-            (unsigned long long)m->keep_image);
+            (unsigned long long)m->keep_snapshot);
     if (m->drop_below != 0)
         (void)fprintf(stderr,
                       "The damaged part of the log is older than the snapshot and is "
@@ -294,25 +294,25 @@ say_plan(const struct disk_mend *m, const char *dir)
         (void)fprintf(stderr, "The log is cut at log/%016llx.seg, offset %llu.\n",
                       (unsigned long long)m->cut_segment,
                       (unsigned long long)m->cut_offset);
-    say_lost(m);
+    print_lost(m);
     (void)fprintf(stderr,
                   "Log and snapshots as they are now are kept in %s/quarantine-DATE.\n",
                   dir);
 }
 
 bool
-data_is_confirmed(bool is_sure)
+data_is_confirmed(bool is_confirmed)
 {
-    char answer[8] = "";
-    if (is_sure)
+    char reply[8] = "";
+    if (is_confirmed)
         return true;
     if (!isatty(STDIN_FILENO)) {
         (void)fprintf(stderr, "Nothing was changed: --yes is wanted.\n");
         return false;
     }
     (void)fprintf(stderr, "Go on? [y/N] ");
-    if (fgets(answer, sizeof answer, stdin) == NULL ||
-        (answer[0] != 'y' && answer[0] != 'Y')) {
+    if (fgets(reply, sizeof reply, stdin) == NULL ||
+        (reply[0] != 'y' && reply[0] != 'Y')) {
         (void)fprintf(stderr, "Nothing was changed.\n");
         return false;
     }
@@ -321,8 +321,8 @@ data_is_confirmed(bool is_sure)
 
 static void
 report_json(const struct data_options *o,
-            const struct disk_mend *m,
-            const char *aside,
+            const struct disk_repair *m,
+            const char *quarantine,
             bool is_done)
 {
     struct bytes out = {0};
@@ -334,17 +334,17 @@ report_json(const struct data_options *o,
     json_put_string(&w, "dir", o->dir);
     json_put_bool(&w, "possible", m->is_possible && !m->by_others);
     json_put_bool(&w, "done", is_done);
-    json_put_string(&w, "reason", m->why);
+    json_put_string(&w, "reason", m->reason);
     json_put_u64(&w, "lost_first", m->lost_first);
     json_put_u64(&w, "lost_last", m->lost_last);
-    json_put_string(&w, "quarantine_dir", aside);
+    json_put_string(&w, "quarantine_dir", quarantine);
     json_object_end(&w);
     print_json(&out);
 }
 
 /* Why there is nothing to do here; -1: there is. */
 static int
-check_plan(const struct data_options *o, const struct disk_mend *m)
+check_plan(const struct data_options *o, const struct disk_repair *m)
 {
     if (is_nothing(m)) {
         (void)fprintf(stderr, "%s: nothing to repair\n", o->dir);
@@ -355,12 +355,12 @@ check_plan(const struct data_options *o, const struct disk_mend *m)
             stderr,
             "%s: %s\nNot repaired: the other members have all of it. Start "
             "the node: it sets its data aside and gets everything from them.\n",
-            o->dir, m->why);
+            o->dir, m->reason);
     else if (!m->is_possible)
         (void)fprintf(stderr,
                       "%s: %s\nIt cannot be repaired. What is whole is in the files "
                       "that data check calls good; restore a backup.\n",
-                      o->dir, m->why);
+                      o->dir, m->reason);
     return m->by_others || !m->is_possible ? EXIT_FAILED : -1;
 }
 
@@ -368,25 +368,26 @@ int
 data_repair(const struct data_options *options)
 {
     char boot_id[DISK_BOOT_ID_MAX + 1];
-    char aside[DISK_ASIDE_NAME_BYTES] = "";
+    char quarantine[DISK_QUARANTINE_NAME_BYTES] = "";
     struct disk_options disk = data_disk_options(options, boot_id);
     struct disk_error error;
-    struct disk_mend m;
+    struct disk_repair m;
     if (data_become_owner(options->dir) != EXIT_DONE)
         return EXIT_FAILED;
-    enum status st = disk_mend_plan(&disk, &m, &error);
+    enum status st = disk_repair_plan(&disk, &m, &error);
     if (st != ST_OK)
         return data_fail(st, &error);
     int code = check_plan(options, &m);
     if (code < 0) {
-        say_plan(&m, options->dir);
-        code = data_is_confirmed(options->is_sure) ? EXIT_DONE : EXIT_USAGE;
-        if (code == EXIT_DONE && disk_mend_do(&disk, &m, aside, &error) != ST_OK)
+        print_plan(&m, options->dir);
+        code = data_is_confirmed(options->is_confirmed) ? EXIT_DONE : EXIT_USAGE;
+        if (code == EXIT_DONE &&
+            disk_repair_apply(&disk, &m, quarantine, &error) != ST_OK)
             code = data_fail(ST_IO, &error);
         else if (code == EXIT_DONE)
             (void)fprintf(stderr, "Repaired. What it was before is in %s/%s.\n",
-                          options->dir, aside);
+                          options->dir, quarantine);
     }
-    report_json(options, &m, aside, aside[0] != '\0' && code == EXIT_DONE);
+    report_json(options, &m, quarantine, quarantine[0] != '\0' && code == EXIT_DONE);
     return code;
 }

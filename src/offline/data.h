@@ -10,8 +10,8 @@ struct data_options {
     const char *dir;
     const struct config *config; /* NULL: none was named */
     bool is_json;
-    bool is_sure;   /* --yes: do not ask */
-    uint64_t index; /* skip-record: the log entry that fails */
+    bool is_confirmed; /* --yes: do not ask */
+    uint64_t index;    /* skip-record: the log entry that fails */
     bool
         is_rejoin; /* skip-record: quarantine the data if its snapshot has that entry */
 };
@@ -36,10 +36,10 @@ struct disk_options data_disk_options(const struct data_options *o, char *boot_i
  */
 int data_become_owner(const char *dir) MUST_USE;
 /* Gives a file that root has made elsewhere to that user. */
-int data_give_file(const char *path, const char *dir) MUST_USE;
+int data_chown_file(const char *path, const char *dir) MUST_USE;
 /* Says what is wrong with it; the exit code for that status. */
 int data_fail(enum status st, const struct disk_error *e);
 /* Asks the person at the terminal, unless sure already; without a terminal: no. */
-bool data_is_confirmed(bool is_sure);
+bool data_is_confirmed(bool is_confirmed);
 
 #endif

@@ -9,7 +9,7 @@
 #include <stdio.h>
 
 static enum status
-load_catalogue(const char *dir, uint64_t index, struct archive_listing *ret_listing)
+load_manifest(const char *dir, uint64_t index, struct archive_listing *ret_listing)
 {
     struct state *state = NULL;
     enum status st = log_trial_load_snapshot(dir, index, &state);
@@ -62,7 +62,7 @@ finding_of(struct segment_name name, const char *fault)
     char file[SEGMENT_FILE_BYTES];
     segment_name_format(name, file);
     (void)snprintf(f.file, sizeof f.file, "archive/%s", file);
-    (void)snprintf(f.what, sizeof f.what,
+    (void)snprintf(f.detail, sizeof f.detail,
                    "%s; the running node fetches it, if another has it", fault);
     return f;
 }
@@ -73,17 +73,17 @@ data_check_archives(const char *dir,
                     void (*found_cb)(void *ctx, const struct disk_finding *finding),
                     void *ctx)
 {
-    const struct archive_files files = archive_folder(dir);
+    const struct archive_files files = archive_dir(dir);
     struct disk_finding rest = {.kind = DISK_FILE_ARCHIVE, .file = "archive"};
     struct archive_listing listing;
     uint32_t begun_topic = 0; /* of the last file that was there */
-    uint32_t whole = 0, absent = 0, damaged = 0;
-    if (snapshot_index == 0 || !archive_folder_exists(dir))
+    uint32_t complete = 0, absent = 0, damaged = 0;
+    if (snapshot_index == 0 || !archive_dir_exists(dir))
         return 0;
-    enum status st = load_catalogue(dir, snapshot_index, &listing);
+    enum status st = load_manifest(dir, snapshot_index, &listing);
     if (st != ST_OK) {
         rest.is_damaged = true;
-        (void)snprintf(rest.what, sizeof rest.what,
+        (void)snprintf(rest.detail, sizeof rest.detail,
                        "the catalogue in the snapshot cannot be read: %s",
                        status_name(st));
         found_cb(ctx, &rest);
@@ -98,17 +98,17 @@ data_check_archives(const char *dir,
         begun_topic = s->name.topic;
         const char *fault = find_fault(&files, s);
         if (fault == NULL) {
-            whole++;
+            complete++;
             continue;
         }
         const struct disk_finding finding = finding_of(s->name, fault);
         found_cb(ctx, &finding);
         damaged++;
     }
-    (void)snprintf(rest.what, sizeof rest.what,
+    (void)snprintf(rest.detail, sizeof rest.detail,
                    "%u of the snapshot's %zu segments are whole; %u of the oldest are "
                    "gone, and may have been dropped since",
-                   whole, listing.segment_count, absent);
+                   complete, listing.segment_count, absent);
     found_cb(ctx, &rest);
     archive_listing_fini(&listing);
     return damaged;

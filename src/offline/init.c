@@ -12,7 +12,7 @@
 #include <stdio.h>
 
 void
-init_say(const struct config *c, bool is_json, const char *what)
+init_print_result(const struct config *c, bool is_json, const char *what)
 {
     struct bytes out = {0};
     struct json_writer w;
@@ -48,6 +48,6 @@ init_data(const struct config *c, bool is_json)
         disk_init(c->data_dir, c->node_id, cluster_id, &c->initial_cluster, &error);
     if (st != ST_OK)
         return data_fail(st, &error);
-    init_say(c, is_json, "a new cluster");
+    init_print_result(c, is_json, "a new cluster");
     return EXIT_DONE;
 }

@@ -8,6 +8,6 @@
  * is something already. */
 int init_data(const struct config *c, bool is_json);
 /* "node 1: DIR is made, for WHAT", or a JSON document of it. */
-void init_say(const struct config *c, bool is_json, const char *what);
+void init_print_result(const struct config *c, bool is_json, const char *what);
 
 #endif

@@ -61,10 +61,10 @@ put_file(const struct json_object *o,
             code = fail("%s is not there, and the invitation has none (cluster invite "
                         "with --ca-cert and --ca-key makes one)",
                         path);
-        else if (file_make(path, slice_of(text.data, text.size - 1)) != ST_OK)
+        else if (file_create(path, slice_of(text.data, text.size - 1)) != ST_OK)
             code = fail("%s: %s", path, strerror(errno));
         else
-            code = data_give_file(path, c->data_dir);
+            code = data_chown_file(path, c->data_dir);
     }
     bytes_fini(&text);
     return code;
@@ -77,7 +77,7 @@ check_names(const struct json_object *o, const struct config *c)
     struct bytes token = {0};
     int64_t id = 0;
     int code = EXIT_DONE;
-    if (node == NULL || json_whole(node->value, &id) != ST_OK ||
+    if (node == NULL || json_integer(node->value, &id) != ST_OK ||
         !find_text(o, "cluster_token", &token))
         code = fail("this is not an invitation");
     else if (id != (int64_t)c->node_id)
@@ -198,6 +198,6 @@ join_cluster(const struct config *c, const char *invite, bool is_json)
     enum status st = disk_join(c->data_dir, c->node_id, cluster_id, &error);
     if (st != ST_OK)
         return data_fail(st, &error);
-    init_say(c, is_json, "a cluster that takes it in");
+    init_print_result(c, is_json, "a cluster that takes it in");
     return EXIT_DONE;
 }

@@ -25,7 +25,7 @@ struct recovery {
 };
 
 static void
-say_plan(const struct recovery *r, uint64_t id)
+print_plan(const struct recovery *r, uint64_t id)
 {
     (void)fprintf(stderr,
                   "Node %llu has entries up to %llu, the last one of term %llu. The "
@@ -48,7 +48,7 @@ say_plan(const struct recovery *r, uint64_t id)
 }
 
 static void
-say_done(uint64_t id)
+print_done(uint64_t id)
 {
     (void)printf(
         "Recovered: node %llu is the only member. Start it.\n"
@@ -87,7 +87,7 @@ write_entry(struct recovery *r, uint64_t id)
 }
 
 static int
-go_on(const struct recover_options *o, struct recovery *r)
+advance(const struct recover_options *o, struct recovery *r)
 {
     const struct rlog_found *found = &r->log->found;
     uint64_t id = o->config->node_id;
@@ -107,8 +107,8 @@ go_on(const struct recover_options *o, struct recovery *r)
                          (unsigned long long)id);
         return EXIT_DONE;
     }
-    say_plan(r, id);
-    if (!data_is_confirmed(o->is_sure))
+    print_plan(r, id);
+    if (!data_is_confirmed(o->is_confirmed))
         return EXIT_USAGE;
     if (write_entry(r, id) != ST_OK) {
         (void)fprintf(stderr, "holdfastd: %s\n", strerror(errno));
@@ -166,7 +166,7 @@ recover(const struct recover_options *o)
             (void)fprintf(stderr, "holdfastd: this node has lost its data and waits "
                                   "for the others: it cannot go on alone\n");
         else
-            code = go_on(o, &r);
+            code = advance(o, &r);
         r.log->ops->found_done(r.log->ctx);
         st = disk_close(d, true);
         if (code == EXIT_DONE && st != ST_OK) {
@@ -175,7 +175,7 @@ recover(const struct recover_options *o)
             code = EXIT_FAILED;
         }
         if (code == EXIT_DONE && r.is_written && !o->is_json)
-            say_done(c->node_id);
+            print_done(c->node_id);
     }
     if (o->is_json)
         report_json(&r, c->node_id, code);

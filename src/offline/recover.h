@@ -8,7 +8,7 @@
 struct recover_options {
     const struct config *config;
     bool is_json;
-    bool is_sure; /* --yes: do not ask */
+    bool is_confirmed; /* --yes: do not ask */
 };
 
 /* Of a stopped node. Says on stderr what it has, what may be lost, and asks. What to

@@ -13,7 +13,7 @@
 
 struct planter {
     const struct backup_options *options;
-    struct disk_seed *seed;
+    struct disk_restore *seed;
     struct disk_error error;
     EVP_MD_CTX *digest;
 };
@@ -26,11 +26,11 @@ add_to_origin(struct planter *p, const void *data, size_t size)
 }
 
 static int
-plant(void *ctx, struct slice piece)
+plant(void *ctx, struct slice chunk)
 {
     struct planter *p = ctx;
-    add_to_origin(p, piece.data, piece.size);
-    if (disk_seed_write(p->seed, piece, &p->error) == ST_OK)
+    add_to_origin(p, chunk.data, chunk.size);
+    if (disk_restore_write(p->seed, chunk, &p->error) == ST_OK)
         return 0;
     return backup_fail(p->options, EXIT_FAILED, "%s", p->error.text);
 }
@@ -38,61 +38,64 @@ plant(void *ctx, struct slice piece)
 /* What nodes must have in common to become one cluster: the state, where it stands in
  * the log, and the members. */
 static void
-begin_origin(struct planter *p, const struct disk_seed_options *o)
+begin_origin(struct planter *p, const struct disk_restore_options *o)
 {
-    struct bytes head = {0};
+    struct bytes header = {0};
     struct rlog_members members = o->members;
     rlog_members_sort(&members);
-    bytes_put_u64(&head, o->index);
-    bytes_put_u64(&head, o->term);
-    bytes_put_u64(&head, o->chain);
-    rlog_members_encode(&members, &head);
+    bytes_put_u64(&header, o->index);
+    bytes_put_u64(&header, o->term);
+    bytes_put_u64(&header, o->applied_hash);
+    rlog_members_encode(&members, &header);
     p->digest = EVP_MD_CTX_new();
     if (p->digest == NULL || EVP_DigestInit_ex(p->digest, EVP_sha256(), NULL) != 1)
         abort();
-    add_to_origin(p, head.data, head.size);
-    bytes_fini(&head);
+    add_to_origin(p, header.data, header.size);
+    bytes_fini(&header);
 }
 
 static int
-finish_planting(struct planter *p, uint8_t ret_origin[DISK_ORIGIN_BYTES])
+finish_planting(struct planter *p, uint8_t ret_origin[DISK_BACKUP_ID_BYTES])
 {
     uint8_t digest[EVP_MAX_MD_SIZE];
     unsigned size = 0;
-    if (EVP_DigestFinal_ex(p->digest, digest, &size) != 1 || size < DISK_ORIGIN_BYTES)
+    if (EVP_DigestFinal_ex(p->digest, digest, &size) != 1 ||
+        size < DISK_BACKUP_ID_BYTES)
         abort();
-    memcpy(ret_origin, digest, DISK_ORIGIN_BYTES);
-    enum status st = disk_seed_finish(p->seed, ret_origin, &p->error);
+    memcpy(ret_origin, digest, DISK_BACKUP_ID_BYTES);
+    enum status st = disk_restore_finish(p->seed, ret_origin, &p->error);
     p->seed = NULL;
     return st == ST_OK ? 0 : backup_fail(p->options, EXIT_FAILED, "%s", p->error.text);
 }
 
 static int
-make_directory(const struct backup_options *o, struct loaded *l, uint8_t *ret_origin)
+make_directory(const struct backup_options *o,
+               struct loaded_backup *l,
+               uint8_t *ret_origin)
 {
     struct planter p = {.options = o};
-    struct disk_seed_options seed = {
+    struct disk_restore_options seed = {
         .dir = o->config->data_dir,
         .node_id = o->config->node_id,
         .members = o->config->initial_cluster,
         .index = l->info.index,
         .term = l->info.term,
-        .chain = l->info.chain,
+        .applied_hash = l->info.applied_hash,
     };
     if (data_become_owner(seed.dir) != EXIT_DONE)
         return EXIT_FAILED;
     config_cluster_id(o->config, seed.cluster_id);
-    enum status st = disk_seed_begin(&seed, &p.seed, &p.error);
+    enum status st = disk_restore_begin(&seed, &p.seed, &p.error);
     if (st != ST_OK)
         return backup_fail(o, st == ST_EXISTS ? EXIT_EXISTS : EXIT_FAILED, "%s",
                            p.error.text);
     begin_origin(&p, &seed);
     int code = backup_restore_segments(o, l);
     if (code == 0)
-        code = backup_each_piece(l->state, plant, &p);
+        code = backup_each_chunk(l->state, plant, &p);
     if (code == 0)
         code = finish_planting(&p, ret_origin);
-    disk_seed_abandon(p.seed);
+    disk_restore_abandon(p.seed);
     EVP_MD_CTX_free(p.digest);
     return code;
 }
@@ -115,7 +118,7 @@ check_node(const struct backup_options *o)
 }
 
 static int
-check_cluster(const struct backup_options *o, const struct loaded *l)
+check_cluster(const struct backup_options *o, const struct loaded_backup *l)
 {
     uint8_t id[16];
     config_cluster_id(o->config, id);
@@ -132,9 +135,9 @@ check_cluster(const struct backup_options *o, const struct loaded *l)
 int
 backup_restore(const struct backup_options *options)
 {
-    struct loaded l = {0};
-    uint8_t origin[DISK_ORIGIN_BYTES] = {0};
-    char text[2 * DISK_ORIGIN_BYTES + 1];
+    struct loaded_backup l = {0};
+    uint8_t origin[DISK_BACKUP_ID_BYTES] = {0};
+    char text[2 * DISK_BACKUP_ID_BYTES + 1];
     int code = check_node(options);
     if (code == EXIT_DONE)
         code = backup_load(options, &l);

@@ -11,7 +11,7 @@
 
 #define SPARE_MAX_BYTES (64u << 10) /* a larger buffer is not kept for others */
 #define MARKS_FIRST     8
-#define MARKS_KEPT      64
+#define MARKS_STORED    64
 
 void
 output_fini(struct output *o)
@@ -97,7 +97,7 @@ output_next(const struct output *o)
 }
 
 void
-output_take(struct output *o, size_t size)
+output_consume(struct output *o, size_t size)
 {
     if (o->borrowed.blob == NULL || o->base + o->at != o->borrowed.place) {
         o->at += size;
@@ -179,7 +179,7 @@ move_down(struct output *o)
 void
 output_compact(struct output *o)
 {
-    if (o->marks.count == 0 && o->marks.capacity > MARKS_KEPT) {
+    if (o->marks.count == 0 && o->marks.capacity > MARKS_STORED) {
         mem_free(o->marks.items);
         memset(&o->marks, 0, sizeof(o->marks));
     }

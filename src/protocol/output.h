@@ -103,7 +103,7 @@ output_borrow(struct output *o, struct blob *blob, size_t at, size_t size, size_
 /* The next record's bytes; empty: all is sent. */
 struct slice output_next(const struct output *o);
 /* So many of them were handed over. */
-void output_take(struct output *o, size_t size);
+void output_consume(struct output *o, size_t size);
 /* Whose next delivery is handed over whole, and now counts in its account; NULL: there
  * is no other. */
 struct login *output_count_next(struct output *o);

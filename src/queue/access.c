@@ -12,15 +12,16 @@
 static int
 compare_nodes(const struct tree_node *a, const struct tree_node *b)
 {
-    return slice_compare(CONTAINER_OF(a, struct kept_access, in_access)->fields.id,
-                         CONTAINER_OF(b, struct kept_access, in_access)->fields.id);
+    return slice_compare(CONTAINER_OF(a, struct stored_access, in_access)->fields.id,
+                         CONTAINER_OF(b, struct stored_access, in_access)->fields.id);
 }
 
 static int
 compare_key(const void *key, const struct tree_node *node)
 {
-    return slice_compare(*(const struct slice *)key,
-                         CONTAINER_OF(node, struct kept_access, in_access)->fields.id);
+    return slice_compare(
+        *(const struct slice *)key,
+        CONTAINER_OF(node, struct stored_access, in_access)->fields.id);
 }
 
 void
@@ -35,18 +36,18 @@ access_fini(struct state *s)
     struct tree_node *node;
     while ((node = tree_first(&s->access)) != NULL) {
         tree_remove(&s->access, node);
-        mem_free_secret(CONTAINER_OF(node, struct kept_access, in_access));
+        mem_free_secret(CONTAINER_OF(node, struct stored_access, in_access));
     }
 }
 
-static struct kept_access *
+static struct stored_access *
 find(const struct state *s, struct slice id)
 {
     struct tree_node *node = tree_find(&s->access, &id, compare_key);
-    return node == NULL ? NULL : CONTAINER_OF(node, struct kept_access, in_access);
+    return node == NULL ? NULL : CONTAINER_OF(node, struct stored_access, in_access);
 }
 
-const struct kept_access *
+const struct stored_access *
 access_find(const struct state *s, struct slice id)
 {
     return find(s, id);
@@ -62,12 +63,12 @@ copy_to(uint8_t **at, struct slice from)
     return copy;
 }
 
-static struct kept_access *
+static struct stored_access *
 access_new(const struct record_access *fields)
 {
     size_t size = fields->id.size + fields->secrets[0].size + fields->secrets[1].size +
                   fields->rules.size;
-    struct kept_access *access = mem_calloc(1, sizeof *access + size);
+    struct stored_access *access = mem_calloc(1, sizeof *access + size);
     uint8_t *at = access->bytes;
     access->fields.id = copy_to(&at, fields->id);
     access->fields.secrets[0] = copy_to(&at, fields->secrets[0]);
@@ -78,7 +79,7 @@ access_new(const struct record_access *fields)
 }
 
 void
-access_replace(struct state *s, struct kept_access *old, struct kept_access *now)
+access_replace(struct state *s, struct stored_access *old, struct stored_access *now)
 {
     if (old != NULL)
         tree_remove(&s->access, &old->in_access);
@@ -88,22 +89,22 @@ access_replace(struct state *s, struct kept_access *old, struct kept_access *now
 }
 
 static void
-change(struct state *s, struct kept_access *old, struct kept_access *now)
+change(struct state *s, struct stored_access *old, struct stored_access *now)
 {
-    struct note *note = journal_note(s, NOTE_ACCESS);
+    struct undo_record *undo = undo_log_add(s, UNDO_ACCESS);
     access_replace(s, old, now);
-    if (note == NULL) {
+    if (undo == NULL) {
         mem_free_secret(old);
         return;
     }
-    note->access.old = old;
-    note->access.now = now;
+    undo->access.old = old;
+    undo->access.now = now;
 }
 
 void
 access_set(struct state *s, const struct record_access *fields)
 {
-    struct kept_access *old = find(s, fields->id);
+    struct stored_access *old = find(s, fields->id);
     assert((old != NULL || s->access.count < LIMIT_ACCESS_KEYS) &&
            "a snapshot cannot hold more access keys");
     change(s, old, access_new(fields));
@@ -112,7 +113,7 @@ access_set(struct state *s, const struct record_access *fields)
 void
 access_delete(struct state *s, struct slice id)
 {
-    struct kept_access *old = find(s, id);
+    struct stored_access *old = find(s, id);
     assert(old != NULL && "the entry does not fit the state: no such access key");
     change(s, old, NULL);
 }

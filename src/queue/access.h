@@ -7,7 +7,7 @@
 #include "queue/state.h"
 
 /* Never changed: another one takes its place. */
-struct kept_access {
+struct stored_access {
     struct tree_node in_access;  /* state->access, by id */
     struct record_access fields; /* of what stands in bytes[] */
     uint8_t bytes[];
@@ -16,7 +16,7 @@ struct kept_access {
 void access_init(struct state *s);
 void access_fini(struct state *s);
 /* NULL: there is none. */
-const struct kept_access *access_find(const struct state *s, struct slice id);
+const struct stored_access *access_find(const struct state *s, struct slice id);
 
 /* --- For src/queue --- */
 
@@ -24,7 +24,8 @@ const struct kept_access *access_find(const struct state *s, struct slice id);
 void access_set(struct state *s, const struct record_access *fields);
 void access_delete(struct state *s, struct slice id);
 /* Takes old out and puts now in; either may be NULL. */
-void access_replace(struct state *s, struct kept_access *old, struct kept_access *now);
+void
+access_replace(struct state *s, struct stored_access *old, struct stored_access *now);
 
 /* In records and images alike. */
 void access_encode(struct bytes *out, const struct record_access *fields);

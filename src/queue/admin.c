@@ -35,13 +35,13 @@ queue_create(struct state *s,
     q->created_ms = q->changed_ms = now_ms;
     memcpy(q->settings, create->settings, sizeof q->settings);
     memcpy(q->logins, create->logins, sizeof q->logins);
-    struct note *note = journal_note(s, NOTE_QUEUE_NEW);
-    if (note != NULL) {
-        note->queue.queue = q;
-        note->queue.old_next = s->next_queue;
+    struct undo_record *undo = undo_log_add(s, UNDO_QUEUE_NEW);
+    if (undo != NULL) {
+        undo->queue.queue = q;
+        undo->queue.old_next = s->next_queue;
     }
     s->next_queue = number + 1;
-    place_queue(s, q);
+    index_add_queue(s, q);
     return q;
 }
 
@@ -49,10 +49,10 @@ void
 queue_delete(struct state *s, struct queue *q)
 {
     queue_drop_volatile(s, q);
-    struct note *note = journal_note(s, NOTE_QUEUE_GONE);
-    unplace_queue(s, q);
-    if (note != NULL)
-        note->queue.queue = q; /* and its pin */
+    struct undo_record *undo = undo_log_add(s, UNDO_QUEUE_GONE);
+    index_remove_queue(s, q);
+    if (undo != NULL)
+        undo->queue.queue = q; /* and its pin */
     else
         queue_unpin(s, q);
 }
@@ -61,20 +61,20 @@ void
 queue_set_login(struct state *s, struct queue *q, const struct record_login_set *set)
 {
     struct login_secret *login = &q->logins[set->role];
-    struct kept_login *kept = &q->kept_logins[set->role];
-    struct note *note = journal_note(s, NOTE_LOGIN);
-    if (note != NULL) {
-        note->login.queue = q;
-        note->login.role = set->role;
-        note->login.old = mem_alloc(2 * sizeof *kept);
-        note->login.old[0] = (struct kept_login){.login = *login};
-        note->login.old[1] = *kept;
+    struct previous_login *stored = &q->previous_logins[set->role];
+    struct undo_record *undo = undo_log_add(s, UNDO_LOGIN);
+    if (undo != NULL) {
+        undo->login.queue = q;
+        undo->login.role = set->role;
+        undo->login.old = mem_alloc(2 * sizeof *stored);
+        undo->login.old[0] = (struct previous_login){.login = *login};
+        undo->login.old[1] = *stored;
     }
-    *kept = (struct kept_login){.until_ms = set->keep_until_ms};
-    if (kept->until_ms != 0)
-        kept->login = *login;
+    *stored = (struct previous_login){.until_ms = set->keep_until_ms};
+    if (stored->until_ms != 0)
+        stored->login = *login;
     *login = set->login;
-    s->directory_version++;
+    s->queue_cache_version++;
 }
 
 void
@@ -85,57 +85,59 @@ queue_set_settings(struct state *s,
 {
     for (uint32_t i = 0; i < set->count; i++) {
         enum setting_id id = set->items[i].id;
-        struct note *note = journal_note(s, NOTE_SETTING);
-        if (note != NULL) {
-            note->setting.queue = q;
-            note->setting.id = id;
-            note->setting.old = q->settings[id];
-            note->setting.old_changed_ms = q->changed_ms;
+        struct undo_record *undo = undo_log_add(s, UNDO_SETTING);
+        if (undo != NULL) {
+            undo->setting.queue = q;
+            undo->setting.id = id;
+            undo->setting.old = q->settings[id];
+            undo->setting.old_changed_ms = q->changed_ms;
         }
-        place_setting(q, id, set->items[i].value);
+        index_set_setting(q, id, set->items[i].value);
     }
     if (set->count > 0)
         q->changed_ms = now_ms;
-    q->changed = ++s->directory_version;
+    q->changed = ++s->queue_cache_version;
 }
 
 static void
-add_row(struct state *s, struct history *history, const struct history_row *row)
+add_row(struct state *s,
+        struct stats_history *history,
+        const struct stats_history_row *row)
 {
-    struct note *note = journal_note(s, NOTE_ROW);
-    if (note != NULL)
-        note->history.history = history;
-    history_add(history, row);
+    struct undo_record *undo = undo_log_add(s, UNDO_ROW);
+    if (undo != NULL)
+        undo->history.history = history;
+    stats_history_add(history, row);
 }
 
 void
 queue_add_stats(struct state *s, struct queue *q, const struct record_stats_row *row)
 {
-    struct history_row kept = {.at_secs = row->at_secs};
-    memcpy(kept.columns, row->columns, sizeof row->columns);
-    add_row(s, q->stats, &kept);
+    struct stats_history_row stored = {.at_secs = row->at_secs};
+    memcpy(stored.columns, row->columns, sizeof row->columns);
+    add_row(s, q->stats, &stored);
 }
 
 void
 queue_add_usage(struct state *s, struct queue *q, const struct record_usage_row *row)
 {
-    struct history_row kept = {.at_secs = row->at_secs};
-    memcpy(kept.columns, row->columns, sizeof row->columns);
-    kept.columns[USAGE_COLUMNS] = row->has_ipv4;
-    add_row(s, q->usage, &kept);
+    struct stats_history_row stored = {.at_secs = row->at_secs};
+    memcpy(stored.columns, row->columns, sizeof row->columns);
+    stored.columns[USAGE_COLUMNS] = row->has_ipv4;
+    add_row(s, q->usage, &stored);
 }
 
 void
 queue_trim(struct state *s, struct queue *q, bool is_usage, uint64_t before_day)
 {
-    struct history *history = is_usage ? q->usage : q->stats;
-    struct note *note = journal_note(s, NOTE_TRIM);
-    struct history *cut = history_cut(history, before_day);
-    if (note != NULL) {
-        note->history.history = history;
-        note->history.cut = cut;
+    struct stats_history *history = is_usage ? q->usage : q->stats;
+    struct undo_record *undo = undo_log_add(s, UNDO_TRIM);
+    struct stats_history *cut = stats_history_cut(history, before_day);
+    if (undo != NULL) {
+        undo->history.history = history;
+        undo->history.cut = cut;
     } else {
-        history_free(cut);
+        stats_history_free(cut);
     }
 }
 
@@ -144,9 +146,9 @@ state_raise_format_version(struct state *s, uint32_t version)
 {
     if (version <= s->format_version)
         return;
-    struct note *note = journal_note(s, NOTE_FORMAT_VERSION);
-    if (note != NULL)
-        note->format_version.old = s->format_version;
+    struct undo_record *undo = undo_log_add(s, UNDO_FORMAT_VERSION);
+    if (undo != NULL)
+        undo->format_version.old = s->format_version;
     s->format_version = version;
 }
 
@@ -163,18 +165,18 @@ epoch_session(struct state *s, struct session *x, uint64_t now_ms)
 void
 state_epoch(struct state *s, uint64_t leader, uint64_t now_ms)
 {
-    struct note *note = journal_note(s, NOTE_EPOCH);
-    if (note != NULL) {
-        note->epoch.old_leader = s->epoch_leader;
-        note->epoch.old_floor_ms = s->epoch_floor_ms;
+    struct undo_record *undo = undo_log_add(s, UNDO_EPOCH);
+    if (undo != NULL) {
+        undo->epoch.old_leader = s->epoch_leader;
+        undo->epoch.old_floor_ms = s->epoch_floor_ms;
     }
     s->epoch_leader = leader;
-    s->epoch_floor_ms = s->stamp_ms;
+    s->epoch_floor_ms = s->timestamp_ms;
     LIST_FOREACH (node, &s->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        struct tree_node *next = tree_first(&q->line);
+        struct tree_node *next = tree_first(&q->session_order);
         while (next != NULL) {
-            struct session *x = CONTAINER_OF(next, struct session, in_line);
+            struct session *x = CONTAINER_OF(next, struct session, in_session_order);
             next = tree_next(next);
             epoch_session(s, x, now_ms);
         }

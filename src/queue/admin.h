@@ -24,7 +24,7 @@ queue_add_usage(struct state *s, struct queue *q, const struct record_usage_row 
 void queue_trim(struct state *s, struct queue *q, bool is_usage, uint64_t before_day);
 /* Raises the format version. Does nothing if version is not above the current one. */
 void state_raise_format_version(struct state *s, uint32_t version);
-/* A new leader. state->stamp_ms must still be that of the entry before. */
+/* A new leader. state->timestamp_ms must still be that of the entry before. */
 void state_epoch(struct state *s, uint64_t leader, uint64_t now_ms);
 
 #endif

@@ -50,19 +50,19 @@ mark_damaged_cb(void *ctx, struct message *m)
 static void
 apply_publish(struct state *s, struct queue *q, const struct record_publish *publish)
 {
-    bool is_whole = record_publish_is_whole(publish);
+    bool is_complete = record_publish_is_intact(publish);
     if (q->topic != NULL) {
-        topic_publish(s, q, publish, is_whole ? NULL : mark_damaged_cb, s);
-        if (!is_whole && publish->place.is_archived)
-            topic_note_damage(q->topic, publish);
+        topic_publish(s, q, publish, is_complete ? NULL : mark_damaged_cb, s);
+        if (!is_complete && publish->location.is_archived)
+            topic_record_damage(q->topic, publish);
         return;
     }
     if (publish->fields.durability == 0) {
-        assert(s->journal == NULL && "a leader does not pass on to itself");
-        s->has_passed_on = true;
+        assert(s->undo_log == NULL && "a leader does not pass on to itself");
+        s->has_transferred = true;
     }
     struct message *m = queue_publish(s, q, publish, message_blob_new(publish, false));
-    if (!is_whole)
+    if (!is_complete)
         mark_damaged_cb(s, m);
 }
 
@@ -73,8 +73,8 @@ apply_death(struct state *s,
             const struct record_message *fields,
             uint64_t now_ms)
 {
-    struct returning how = {.now_ms = now_ms, .dead_order = fields->dead_order};
-    message_die(s, m, reason, &how);
+    struct requeue how = {.now_ms = now_ms, .dead_order = fields->dead_order};
+    message_dead_letter(s, m, reason, &how);
 }
 
 static void
@@ -89,29 +89,29 @@ apply_message(struct state *s,
     if (type == RECORD_ASSIGN) {
         message_assign(s, m, need_session(q, fields->session), now_ms);
     } else if (type == RECORD_ACK) {
-        assert((m->place == PLACE_HELD || m->place == PLACE_LEASED) &&
+        assert((m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED) &&
                "the entry does not fit: an ack of one not held");
         message_remove(s, m);
     } else if (type == RECORD_NACK) {
-        assert(m->place == PLACE_HELD &&
+        assert(m->state == MESSAGE_UNACKED &&
                "the entry does not fit: a nack of one not held");
         apply_death(s, m, DEAD_NACK, fields, now_ms);
     } else if (type == RECORD_DELETE) {
-        assert(m->place != PLACE_DEAD &&
+        assert(m->state != MESSAGE_DEAD &&
                "the entry does not fit: a delete of a dead one");
         message_remove(s, m);
     } else if (type == RECORD_MOVE_TO_DLQ) {
         apply_death(s, m, DEAD_MOVED, fields, now_ms);
     } else if (type == RECORD_DLQ_DELETE) {
-        assert(m->place == PLACE_DEAD && "the entry does not fit: not in the DLQ");
+        assert(m->state == MESSAGE_DEAD && "the entry does not fit: not in the DLQ");
         message_remove(s, m);
     } else if (type == RECORD_RELEASE) {
-        assert(m->place == PLACE_HELD &&
+        assert(m->state == MESSAGE_UNACKED &&
                "the entry does not fit: a release of one not held");
         message_release(s, m, fields->order, now_ms);
     } else {
         assert(type == RECORD_REDRIVE);
-        assert(m->place == PLACE_DEAD &&
+        assert(m->state == MESSAGE_DEAD &&
                "the entry does not fit: a redrive of one not dead");
         message_release(s, m, fields->order, now_ms);
     }
@@ -136,15 +136,15 @@ apply_return(struct state *s,
              const struct record_return *back,
              uint64_t now_ms)
 {
-    struct returning how = {
+    struct requeue how = {
         .now_ms = now_ms,
         .ready_ms = back->ready_ms,
         .order = back->order,
         .dead_order = back->dead_order,
-        .kind = TRAIL_RELEASED,
+        .kind = MSG_HISTORY_RELEASED,
         .is_unseen = back->is_unseen != 0,
     };
-    message_return(s, need_message(q, &back->id), &how);
+    message_requeue(s, need_message(q, &back->id), &how);
 }
 
 static void
@@ -153,7 +153,7 @@ apply_leases_over(struct state *s,
                   const struct record_leases_over *over,
                   uint64_t now_ms)
 {
-    struct returning how = {
+    struct requeue how = {
         .now_ms = now_ms,
         .order = over->order,
         .dead_order = over->dead_order,
@@ -169,9 +169,9 @@ apply_to_many(struct state *s,
               uint64_t now_ms)
 {
     if (record->type == RECORD_REDRIVE_SOME) {
-        queue_redrive_some(s, q, &record->sweep, now_ms);
+        queue_redrive_some(s, q, &record->bulk, now_ms);
     } else if (record->type == RECORD_PURGE) {
-        queue_purge(s, q, &record->sweep);
+        queue_purge(s, q, &record->bulk);
     } else if (record->type == RECORD_LEASES_OVER) {
         apply_leases_over(s, q, &record->over, now_ms);
     } else {
@@ -193,7 +193,7 @@ apply_session(struct state *s,
         return;
     }
     struct session *x = need_session(q, fields->session);
-    struct returning how = {
+    struct requeue how = {
         .now_ms = now_ms,
         .order = fields->order,
         .dead_order = fields->dead_order,
@@ -204,7 +204,7 @@ apply_session(struct state *s,
         session_set_capacity(s, x, fields->capacity);
     } else if (type == RECORD_SESSION_SAVE) {
         session_save(s, x, now_ms);
-    } else if (type == RECORD_SESSION_ATTACH) {
+    } else if (type == RECORD_SESSION_REATTACH) {
         session_connect(s, x);
     } else if (type == RECORD_SESSION_END) {
         session_end(s, x, &how);
@@ -246,7 +246,8 @@ apply_in_queue(struct state *s,
         apply_message(s, q, record, now_ms);
         break;
     case RECORD_REASON:
-        trail_set_text(s, need_message(q, &record->reason.id), record->reason.text);
+        msg_history_set_text(s, need_message(q, &record->reason.id),
+                             record->reason.text);
         break;
     case RECORD_LINK_OPEN:
     case RECORD_SESSION_OPEN:
@@ -256,7 +257,7 @@ apply_in_queue(struct state *s,
     case RECORD_SESSION_END:
     case RECORD_SESSION_RECEIVED:
     case RECORD_SESSION_CLOSE:
-    case RECORD_SESSION_ATTACH:
+    case RECORD_SESSION_REATTACH:
         apply_session(s, q, record, now_ms);
         break;
     case RECORD_LEASE:
@@ -272,14 +273,14 @@ apply_in_queue(struct state *s,
     case RECORD_DEDUPS_FORGET:
         apply_to_many(s, q, record, now_ms);
         break;
-    case RECORD_RUN_SET:
-        run_set(s, q, &record->run);
+    case RECORD_TASK_SET:
+        task_set(s, q, &record->task);
         break;
-    case RECORD_RUN_STEP:
-        run_step(s, q, &record->step, now_ms);
+    case RECORD_TASK_STEP:
+        task_step(s, q, &record->step, now_ms);
         break;
-    case RECORD_TOPIC_MAKE:
-        topic_make(s, q);
+    case RECORD_TOPIC_CREATE:
+        topic_create(s, q);
         break;
     case RECORD_TOPIC_TRIM:
         topic_trim(s, q, record->count);
@@ -303,7 +304,7 @@ apply_in_queue(struct state *s,
     case RECORD_EPOCH:
     case RECORD_FORMAT_VERSION:
     case RECORD_EVENT:
-    case RECORD_RECEIPTS:
+    case RECORD_LOGGED_REPLIES:
     case RECORD_ACCESS_SET:
     case RECORD_ACCESS_DELETE:
     case RECORD_QUEUE_CREATE:
@@ -319,7 +320,7 @@ static bool
 is_passing_on(const struct state *s, const struct record *record)
 {
     if (record->type == RECORD_EPOCH)
-        return s->is_heir;
+        return s->is_transfer_target;
     if (record->type == RECORD_PUBLISH)
         return record->publish.fields.durability == 0;
     if (record->type != RECORD_ASSIGN && record->type != RECORD_LEASE)
@@ -334,26 +335,26 @@ is_passing_on(const struct state *s, const struct record *record)
 void
 state_inherit(struct state *s)
 {
-    s->is_heir = true;
+    s->is_transfer_target = true;
 }
 
 void
-state_apply_record(struct state *s, const struct record *record, uint64_t stamp_ms)
+state_apply_record(struct state *s, const struct record *record, uint64_t timestamp_ms)
 {
-    if (record->type == RECORD_RECEIPTS) {
-        if (s->receipts_cb != NULL)
-            s->receipts_cb(s->receipts_ctx, &record->receipts);
+    if (record->type == RECORD_LOGGED_REPLIES) {
+        if (s->logged_replies_cb != NULL)
+            s->logged_replies_cb(s->logged_replies_ctx, &record->logged_replies);
         return;
     }
-    if (s->has_passed_on && !is_passing_on(s, record)) {
+    if (s->has_transferred && !is_passing_on(s, record)) {
         state_drop_volatile(s);
-        s->has_passed_on = false;
+        s->has_transferred = false;
     }
     if (record->type == RECORD_NOOP)
         return;
     if (record->type == RECORD_EPOCH) {
-        s->has_passed_on = s->is_heir = false;
-        state_epoch(s, record->leader, stamp_ms);
+        s->has_transferred = s->is_transfer_target = false;
+        state_epoch(s, record->leader, timestamp_ms);
         return;
     }
     if (record->type == RECORD_FORMAT_VERSION) {
@@ -373,24 +374,24 @@ state_apply_record(struct state *s, const struct record *record, uint64_t stamp_
         return;
     }
     if (record->type == RECORD_QUEUE_CREATE) {
-        queue_create(s, record->queue, &record->create, stamp_ms);
+        queue_create(s, record->queue, &record->create, timestamp_ms);
         return;
     }
     struct queue *q = state_queue(s, record->queue);
     assert(q != NULL && "the entry does not fit the state: no such queue");
-    apply_in_queue(s, q, record, stamp_ms);
+    apply_in_queue(s, q, record, timestamp_ms);
 }
 
 /* Under a journal every move of applied is a mark. */
 static void
-advance(struct state *s, uint64_t index, uint64_t stamp_ms)
+advance(struct state *s, uint64_t index, uint64_t timestamp_ms)
 {
-    if (s->journal != NULL) {
-        journal_mark(s, index, stamp_ms);
+    if (s->undo_log != NULL) {
+        undo_log_mark(s, index, timestamp_ms);
         return;
     }
     s->applied = index;
-    s->stamp_ms = stamp_ms;
+    s->timestamp_ms = timestamp_ms;
 }
 
 bool
@@ -408,24 +409,24 @@ state_apply(struct state *s, uint64_t index, struct slice entry)
     enum status status = entry_open(&reader, entry);
     assert(status == ST_OK && "the header of a committed entry cannot be decoded");
     assert(index > s->applied);
-    assert(reader.stamp_ms >= s->stamp_ms &&
+    assert(reader.timestamp_ms >= s->timestamp_ms &&
            "the entry's timestamp is before that of the previous entry");
     for (s->applying.record = 1;
          state_is_readable(s) && (status = entry_next(&reader, &record)) == ST_OK;
          s->applying.record++)
-        state_apply_record(s, &record, reader.stamp_ms);
+        state_apply_record(s, &record, reader.timestamp_ms);
     if (!state_is_readable(s))
         return;
     assert(status != ST_VERSION &&
            "a record is of a kind that only a newer version of the program knows");
     assert(status == ST_NOTFOUND && "a record of a committed entry cannot be read");
     s->applying.index = 0;
-    advance(s, index, reader.stamp_ms);
+    advance(s, index, reader.timestamp_ms);
 }
 
 void
 state_skip(struct state *s, uint64_t index)
 {
     if (index > s->applied)
-        advance(s, index, s->stamp_ms);
+        advance(s, index, s->timestamp_ms);
 }

@@ -6,24 +6,25 @@
 #include <assert.h>
 
 void
-sweep_begin(struct sweep *sweep,
-            const struct queue *q,
-            const struct record_sweep *fields)
+bulk_begin(struct bulk_iterator *bulk,
+           const struct queue *q,
+           const struct record_bulk *fields)
 {
-    const struct tree *ids = fields->places == SWEEP_DEAD ? &q->dead : &q->messages;
-    sweep->fields = fields;
-    sweep->next = message_ids_lower(ids, &fields->first, false);
+    const struct tree *ids =
+        fields->states == BULK_STATE_DEAD ? &q->dead : &q->messages;
+    bulk->fields = fields;
+    bulk->next = message_ids_lower(ids, &fields->first, false);
 }
 
 bool
-sweep_fits(const struct record_sweep *fields, const struct message *m)
+bulk_matches(const struct record_bulk *fields, const struct message *m)
 {
-    enum place place = m->place == PLACE_LEASED ? PLACE_HELD : m->place;
-    if ((fields->places & 1u << place) == 0)
+    enum message_state place = m->state == MESSAGE_LEASED ? MESSAGE_UNACKED : m->state;
+    if ((fields->states & 1u << place) == 0)
         return false;
     if (fields->reasons != 0 || fields->before_ms != 0) {
         uint64_t dead_ms = 0;
-        uint8_t reason = trail_death(m, &dead_ms);
+        uint8_t reason = msg_history_dead_reason(m, &dead_ms);
         if ((fields->reasons != 0 && (fields->reasons >> reason & 1) == 0) ||
             (fields->before_ms != 0 && dead_ms >= fields->before_ms))
             return false;
@@ -34,14 +35,14 @@ sweep_fits(const struct record_sweep *fields, const struct message *m)
 }
 
 struct message *
-sweep_next(struct sweep *sweep)
+bulk_next(struct bulk_iterator *bulk)
 {
-    while (sweep->next != NULL) { /* bound: the messages up to last */
-        struct message *m = CONTAINER_OF(sweep->next, struct message, in_ids);
-        if (uuid_compare(&m->id, &sweep->fields->last) > 0)
+    while (bulk->next != NULL) { /* bound: the messages up to last */
+        struct message *m = CONTAINER_OF(bulk->next, struct message, in_ids);
+        if (uuid_compare(&m->id, &bulk->fields->last) > 0)
             break;
-        sweep->next = tree_next(sweep->next);
-        if (sweep_fits(sweep->fields, m))
+        bulk->next = tree_next(bulk->next);
+        if (bulk_matches(bulk->fields, m))
             return m;
     }
     return NULL;
@@ -49,38 +50,38 @@ sweep_next(struct sweep *sweep)
 
 /* The next one that followers have too. */
 static struct message *
-next_durable(struct sweep *sweep)
+next_durable(struct bulk_iterator *bulk)
 {
-    struct message *m = sweep_next(sweep);
+    struct message *m = bulk_next(bulk);
     while (m != NULL && m->fields.durability == 0)
-        m = sweep_next(sweep);
+        m = bulk_next(bulk);
     return m;
 }
 
 void
 queue_redrive_some(struct state *s,
                    struct queue *q,
-                   const struct record_sweep *fields,
+                   const struct record_bulk *fields,
                    uint64_t now_ms)
 {
-    struct sweep sweep;
+    struct bulk_iterator bulk;
     struct message *m;
     uint64_t order = fields->order;
-    sweep_begin(&sweep, q, fields);
-    while ((m = next_durable(&sweep)) != NULL)
+    bulk_begin(&bulk, q, fields);
+    while ((m = next_durable(&bulk)) != NULL)
         message_release(s, m, order++, now_ms);
     assert(order - fields->order == fields->count &&
            "the entry does not fit: a sweep of other dead letters");
 }
 
 void
-queue_purge(struct state *s, struct queue *q, const struct record_sweep *fields)
+queue_purge(struct state *s, struct queue *q, const struct record_bulk *fields)
 {
-    struct sweep sweep;
+    struct bulk_iterator bulk;
     struct message *m;
     uint32_t count = 0;
-    sweep_begin(&sweep, q, fields);
-    for (; (m = next_durable(&sweep)) != NULL; count++)
+    bulk_begin(&bulk, q, fields);
+    for (; (m = next_durable(&bulk)) != NULL; count++)
         message_remove(s, m);
     assert(count == fields->count &&
            "the entry does not fit: a sweep of other messages");

@@ -10,30 +10,30 @@
 
 #include "queue/state.h"
 
-#define SWEEP_WAITING (1u << PLACE_WAITING)
-#define SWEEP_HELD    (1u << PLACE_HELD) /* leased ones too */
-#define SWEEP_DEAD    (1u << PLACE_DEAD)
+#define BULK_STATE_WAITING   (1u << MESSAGE_WAITING)
+#define BULK_STATE_IN_FLIGHT (1u << MESSAGE_UNACKED) /* leased ones too */
+#define BULK_STATE_DEAD      (1u << MESSAGE_DEAD)
 
-struct sweep {
-    const struct record_sweep *fields;
+struct bulk_iterator {
+    const struct record_bulk *fields;
     struct tree_node *next;
 };
 
 /* fields are borrowed until the end. Those before first are not looked at. */
-void sweep_begin(struct sweep *sweep,
-                 const struct queue *q,
-                 const struct record_sweep *fields);
+void bulk_begin(struct bulk_iterator *bulk,
+                const struct queue *q,
+                const struct record_bulk *fields);
 /* The next message up to last that fits, by id, or NULL; whatever its durability. The
  * caller may move or remove it. */
-struct message *sweep_next(struct sweep *sweep);
-bool sweep_fits(const struct record_sweep *fields, const struct message *m);
+struct message *bulk_next(struct bulk_iterator *bulk);
+bool bulk_matches(const struct record_bulk *fields, const struct message *m);
 
 /* Applies the record: dead letters go back among the waiting ones, in the order of
  * their ids. Those that are damaged stay. */
 void queue_redrive_some(struct state *s,
                         struct queue *q,
-                        const struct record_sweep *fields,
+                        const struct record_bulk *fields,
                         uint64_t now_ms);
-void queue_purge(struct state *s, struct queue *q, const struct record_sweep *fields);
+void queue_purge(struct state *s, struct queue *q, const struct record_bulk *fields);
 
 #endif

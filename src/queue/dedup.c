@@ -76,22 +76,22 @@ dedup_find(const struct queue *q, struct slice id, uint64_t now_ms)
 }
 
 uint32_t
-dedups_over(const struct queue *q, uint64_t now_ms, uint32_t most)
+dedups_over(const struct queue *q, uint64_t now_ms, uint32_t max)
 {
     uint32_t count = 0;
     const struct tree_node *node = tree_first(&q->dedup_order);
-    for (; node != NULL && count < most; node = tree_next(node), count++)
+    for (; node != NULL && count < max; node = tree_next(node), count++)
         if (!is_over(q, in_order(node), now_ms))
             break;
     return count;
 }
 
 uint32_t
-dedups_until(const struct queue *q, const struct uuid *id, uint32_t most)
+dedups_until(const struct queue *q, const struct uuid *id, uint32_t max)
 {
     uint32_t count = 0;
     const struct tree_node *node = tree_first(&q->dedup_order);
-    for (; node != NULL && count < most; node = tree_next(node), count++)
+    for (; node != NULL && count < max; node = tree_next(node), count++)
         if (uuid_compare(&in_order(node)->id, id) > 0)
             break;
     return count;
@@ -126,7 +126,7 @@ dedup_new(struct slice dedup, const struct uuid *id, uint64_t received_ms)
 }
 
 void
-dedup_place(struct state *s, struct queue *q, struct dedup *d)
+dedup_insert(struct state *s, struct queue *q, struct dedup *d)
 {
     map_insert(&q->dedups, &d->in_dedups, map_hash(d->bytes, d->size));
     tree_insert(&q->dedup_order, &d->in_order);
@@ -134,7 +134,7 @@ dedup_place(struct state *s, struct queue *q, struct dedup *d)
 }
 
 void
-dedup_unplace(struct state *s, struct queue *q, struct dedup *d)
+dedup_remove(struct state *s, struct queue *q, struct dedup *d)
 {
     map_remove(&q->dedups, &d->in_dedups);
     tree_remove(&q->dedup_order, &d->in_order);
@@ -144,13 +144,13 @@ dedup_unplace(struct state *s, struct queue *q, struct dedup *d)
 /* --- Verbs --- */
 
 static void
-note_change(struct state *s, struct queue *q, struct dedup *d, bool is_new)
+undo_change(struct state *s, struct queue *q, struct dedup *d, bool is_new)
 {
-    struct note *note = journal_note(s, NOTE_DEDUP);
-    if (note != NULL) {
-        note->dedup.queue = q;
-        note->dedup.dedup = d;
-        note->dedup.is_new = is_new;
+    struct undo_record *undo = undo_log_add(s, UNDO_DEDUP);
+    if (undo != NULL) {
+        undo->dedup.queue = q;
+        undo->dedup.dedup = d;
+        undo->dedup.is_new = is_new;
     } else if (!is_new) {
         mem_free(d);
     }
@@ -159,10 +159,10 @@ note_change(struct state *s, struct queue *q, struct dedup *d, bool is_new)
 static void
 forget(struct state *s, struct queue *q, struct dedup *d)
 {
-    if (s->image != NULL)
-        image_touch_dedup(s->image, q, d);
-    dedup_unplace(s, q, d);
-    note_change(s, q, d, false);
+    if (s->snapshot != NULL)
+        snapshot_touch_dedup(s->snapshot, q, d);
+    dedup_remove(s, q, d);
+    undo_change(s, q, d, false);
 }
 
 void
@@ -172,13 +172,13 @@ dedup_add(struct state *s, struct queue *q, const struct record_publish *publish
     const struct dedup *old = dedup_lookup(q, publish->dedup);
     if (old != NULL)
         forget(s, q, (struct dedup *)old);
-    else if (q->dedups.count >= DEDUPS_MOST)
+    else if (q->dedups.count >= DEDUPS_MAX)
         forget(s, q, dedup_next(q, NULL));
     struct dedup *d =
         dedup_new(publish->dedup, &publish->id, publish->fields.received_ms);
-    d->image_mark = s->image_mark; /* a running image leaves it out */
-    dedup_place(s, q, d);
-    note_change(s, q, d, true);
+    d->snapshot_generation = s->snapshot_generation; /* a running image leaves it out */
+    dedup_insert(s, q, d);
+    undo_change(s, q, d, true);
 }
 
 void
@@ -199,7 +199,7 @@ digest_dedup(const struct queue *q, const struct dedup *d)
 }
 
 void
-image_dedup_put(struct bytes *out, const struct queue *q, const struct dedup *d)
+snapshot_dedup_put(struct bytes *out, const struct queue *q, const struct dedup *d)
 {
     bytes_put_u32(out, q->number);
     bytes_put(out, d->id.b, UUID_SIZE);
@@ -208,7 +208,7 @@ image_dedup_put(struct bytes *out, const struct queue *q, const struct dedup *d)
 }
 
 enum status
-image_dedup_get(struct state *s, struct reader *r, uint64_t *digest)
+snapshot_dedup_get(struct state *s, struct reader *r, uint64_t *digest)
 {
     struct uuid id;
     struct queue *q = state_queue(s, read_u32(r));
@@ -216,12 +216,12 @@ image_dedup_get(struct state *s, struct reader *r, uint64_t *digest)
     uint64_t received_ms = read_u64(r);
     struct slice bytes = read_slice(r, reader_left(r));
     if (r->bad || q == NULL || received_ms >= RECORD_TIME_LIMIT || bytes.size == 0 ||
-        bytes.size > DEDUP_BYTES || q->dedups.count >= DEDUPS_MOST ||
+        bytes.size > DEDUP_BYTES || q->dedups.count >= DEDUPS_MAX ||
         dedup_lookup(q, bytes) != NULL ||
         tree_find(&q->dedup_order, &id, compare_id) != NULL)
         return ST_CORRUPT;
     struct dedup *d = dedup_new(bytes, &id, received_ms);
-    dedup_place(s, q, d);
+    dedup_insert(s, q, d);
     *digest += digest_dedup(q, d);
     return ST_OK;
 }

@@ -39,7 +39,7 @@ mix_session(uint64_t h, const struct session *x)
     if (x->has_prev)
         h = digest_mix_id(h, &x->prev_id);
     h = digest_mix(h, flags << 32 | x->capacity);
-    h = digest_mix(h, x->next_held);
+    h = digest_mix(h, x->next_unacked);
     return digest_mix(h, x->is_saved ? x->saved_ms : 0);
 }
 
@@ -64,22 +64,24 @@ mix_queue(uint64_t h, const struct queue *q)
         h = digest_mix(h, q->settings[i]);
     for (int i = 0; i < ROLE_COUNT; i++) {
         h = mix_login(h, &q->logins[i]);
-        if (q->kept_logins[i].until_ms != 0)
-            h = mix_login(digest_mix(h, q->kept_logins[i].until_ms),
-                          &q->kept_logins[i].login);
+        if (q->previous_logins[i].until_ms != 0)
+            h = mix_login(digest_mix(h, q->previous_logins[i].until_ms),
+                          &q->previous_logins[i].login);
     }
-    h = digest_runs(h, q);
+    h = digest_tasks(h, q);
     if (q->topic != NULL)
         h = digest_topic(h, q->topic);
     if (q->subscription != NULL)
         h = digest_subscription(h, q->subscription);
     h = digest_mix(h, q->next_session);
-    h = digest_mix(h, q->line.count);
-    for (struct tree_node *n = tree_first(&q->line); n != NULL; n = tree_next(n))
-        h = mix_session(h, CONTAINER_OF(n, struct session, in_line));
-    h = digest_mix(h, (uint64_t)history_crc(q->stats) << 32 | history_crc(q->usage));
-    h = digest_mix(h, history_row_count(q->stats));
-    return digest_mix(h, history_row_count(q->usage));
+    h = digest_mix(h, q->session_order.count);
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
+         n = tree_next(n))
+        h = mix_session(h, CONTAINER_OF(n, struct session, in_session_order));
+    h = digest_mix(h, (uint64_t)stats_history_crc(q->stats) << 32 |
+                          stats_history_crc(q->usage));
+    h = digest_mix(h, stats_history_row_count(q->stats));
+    return digest_mix(h, stats_history_row_count(q->usage));
 }
 
 static uint64_t
@@ -95,13 +97,13 @@ mix_access(uint64_t h, const struct record_access *access)
 uint64_t
 digest_frame(const struct state *s)
 {
-    uint64_t h = digest_mix(DIGEST_SEED, s->stamp_ms);
+    uint64_t h = digest_mix(DIGEST_SEED, s->timestamp_ms);
     h = digest_mix(h, s->epoch_leader);
     h = digest_mix(h, s->epoch_floor_ms);
     h = digest_mix(h, (uint64_t)s->next_queue << 32 | s->queue_count);
     h = digest_mix(h, s->format_version);
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n))
-        h = mix_access(h, &CONTAINER_OF(n, struct kept_access, in_access)->fields);
+        h = mix_access(h, &CONTAINER_OF(n, struct stored_access, in_access)->fields);
     LIST_FOREACH (node, &s->queues)
         h = mix_queue(h, CONTAINER_OF(node, struct queue, in_state));
     return digest_events(h, s);

@@ -14,8 +14,8 @@
 #include "base/limits.h"
 #include "queue/message_fields.h"
 
-#define ENVELOPE_HEAD_BYTES 9
-#define ENVELOPE_BYTES      (ENVELOPE_HEAD_BYTES + LIMIT_KIND_BYTES + LIMIT_PATH_BYTES)
+#define ENVELOPE_HEADER_BYTES 9
+#define ENVELOPE_BYTES        (ENVELOPE_HEADER_BYTES + LIMIT_KIND_BYTES + LIMIT_PATH_BYTES)
 
 /* What the filters of subscriptions look at. Both may be empty. */
 struct labels {
@@ -31,33 +31,33 @@ struct envelope {
 /* Printable ASCII without blank, comma, quote and backslash: so a label needs no escape
  * in JSON, and a comma can part several. */
 static inline bool
-label_is_good(struct slice label, size_t most_bytes)
+label_is_valid(struct slice label, size_t max_bytes)
 {
     for (size_t i = 0; i < label.size; i++) {
         uint8_t c = label.data[i];
         if (c <= ' ' || c > '~' || c == ',' || c == '"' || c == '\\')
             return false;
     }
-    return label.size <= most_bytes;
+    return label.size <= max_bytes;
 }
 
 static inline bool
-labels_are_good(const struct labels *labels)
+labels_are_valid(const struct labels *labels)
 {
-    return label_is_good(labels->kind, LIMIT_KIND_BYTES) &&
-           label_is_good(labels->path, LIMIT_PATH_BYTES);
+    return label_is_valid(labels->kind, LIMIT_KIND_BYTES) &&
+           label_is_valid(labels->path, LIMIT_PATH_BYTES);
 }
 
 /* Borrows from the bytes. All zero when they are too few. */
 static inline struct envelope
 envelope_read(struct slice bytes)
 {
-    if (bytes.size < ENVELOPE_HEAD_BYTES ||
-        bytes.data[8] > bytes.size - ENVELOPE_HEAD_BYTES)
+    if (bytes.size < ENVELOPE_HEADER_BYTES ||
+        bytes.data[8] > bytes.size - ENVELOPE_HEADER_BYTES)
         return (struct envelope){.sequence = 0};
-    struct slice kind = slice_of(bytes.data + ENVELOPE_HEAD_BYTES, bytes.data[8]);
+    struct slice kind = slice_of(bytes.data + ENVELOPE_HEADER_BYTES, bytes.data[8]);
     struct slice path =
-        slice_of(kind.data + kind.size, bytes.size - ENVELOPE_HEAD_BYTES - kind.size);
+        slice_of(kind.data + kind.size, bytes.size - ENVELOPE_HEADER_BYTES - kind.size);
     return (struct envelope){get_u64(bytes.data), {kind, path}};
 }
 

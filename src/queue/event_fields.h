@@ -50,7 +50,7 @@ actor_set(struct actor *actor,
 /* The two lists that events are read as. */
 enum events_list {
     EVENTS_AUDIT = 1,
-    EVENTS_NOTICES = 2,
+    EVENTS_NOTIFICATIONS = 2,
 };
 
 /* X(constant, name, lists). Records have the place in this table: add at its end. */
@@ -74,11 +74,11 @@ enum events_list {
     X(EVENT_PURGE, "msg.purge", EVENTS_AUDIT) \
     X(EVENT_DLQ_PURGE, "dlq.purge", EVENTS_AUDIT) \
     X(EVENT_REDRIVE, "dlq.redrive", EVENTS_AUDIT) \
-    X(EVENT_RUN_START, "task.start", EVENTS_AUDIT) \
-    X(EVENT_RUN_END, "task.end", EVENTS_AUDIT | EVENTS_NOTICES) \
-    X(EVENT_SHED, "archive.trimmed", EVENTS_AUDIT | EVENTS_NOTICES) \
-    X(EVENT_DEAD_LETTERS, "dlq.grown", EVENTS_NOTICES) \
-    X(EVENT_MISSED, "subscription.missed", EVENTS_NOTICES) \
+    X(EVENT_TASK_START, "task.start", EVENTS_AUDIT) \
+    X(EVENT_TASK_END, "task.end", EVENTS_AUDIT | EVENTS_NOTIFICATIONS) \
+    X(EVENT_TRIMMED, "archive.trimmed", EVENTS_AUDIT | EVENTS_NOTIFICATIONS) \
+    X(EVENT_DEAD_LETTERS, "dlq.grown", EVENTS_NOTIFICATIONS) \
+    X(EVENT_MISSED, "subscription.missed", EVENTS_NOTIFICATIONS) \
     X(EVENT_DROP, "archive.drop", EVENTS_AUDIT)
 
 enum event_action {

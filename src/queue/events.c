@@ -54,16 +54,16 @@ events_action_is_in(enum event_action action, enum events_list list)
 
 /* --- Orders --- */
 
-static struct kept_event *
+static struct stored_event *
 event_of(const struct tree_node *node)
 {
-    return node == NULL ? NULL : CONTAINER_OF(node, struct kept_event, in_all);
+    return node == NULL ? NULL : CONTAINER_OF(node, struct stored_event, in_all);
 }
 
-static struct kept_event *
+static struct stored_event *
 oldest_of(const struct series *series)
 {
-    return CONTAINER_OF(series->events.head.next, struct kept_event, in_series);
+    return CONTAINER_OF(series->events.head.next, struct stored_event, in_series);
 }
 
 static int
@@ -128,27 +128,27 @@ find_series(const struct events *events, const struct record_event *fields)
 }
 
 static uint64_t
-cost_bytes(const struct kept_event *e)
+cost_bytes(const struct stored_event *e)
 {
     return e->size_bytes + OVERHEAD_BYTES;
 }
 
 static bool
-has_room(const struct events *events, const struct kept_event *e)
+has_capacity(const struct events *events, const struct stored_event *e)
 {
     return events->size_bytes[e->fields.actor_kind] + cost_bytes(e) <=
-           EVENTS_ROOM_BYTES;
+           EVENTS_CAPACITY_BYTES;
 }
 
 static uint64_t
-digest_event(const struct kept_event *e)
+digest_event(const struct stored_event *e)
 {
     return digest_mix_bytes(DIGEST_SEED, slice_of(e->bytes, e->size_bytes));
 }
 
 /* It is newer than all of its series, or older than all. */
 static void
-place(struct events *events, struct kept_event *e)
+place(struct events *events, struct stored_event *e)
 {
     struct tree *by_size = &events->by_size[e->fields.actor_kind];
     struct series *series = find_series(events, &e->fields);
@@ -173,7 +173,7 @@ place(struct events *events, struct kept_event *e)
 }
 
 static void
-unplace(struct events *events, struct kept_event *e)
+unplace(struct events *events, struct stored_event *e)
 {
     struct tree *by_size = &events->by_size[e->fields.actor_kind];
     struct series *series = e->series;
@@ -192,10 +192,10 @@ unplace(struct events *events, struct kept_event *e)
 }
 
 /* NULL: the bytes are no event. */
-static struct kept_event *
-kept_new(struct slice frame)
+static struct stored_event *
+stored_new(struct slice frame)
 {
-    struct kept_event *e = mem_calloc(1, sizeof *e + frame.size);
+    struct stored_event *e = mem_calloc(1, sizeof *e + frame.size);
     e->size_bytes = (uint32_t)frame.size;
     if (frame.size > 0)
         memcpy(e->bytes, frame.data, frame.size);
@@ -223,7 +223,7 @@ events_new(void)
 void
 events_free(struct events *events)
 {
-    struct kept_event *e;
+    struct stored_event *e;
     while ((e = event_of(tree_first(&events->all))) != NULL) {
         unplace(events, e);
         mem_free(e);
@@ -233,32 +233,32 @@ events_free(struct events *events)
 
 /* --- Look-ups --- */
 
-const struct kept_event *
+const struct stored_event *
 events_after(const struct state *s, uint64_t number)
 {
     return event_of(tree_lower(&s->events->all, &number, true, compare_number_key));
 }
 
-const struct kept_event *
+const struct stored_event *
 events_newest(const struct state *s)
 {
     return event_of(tree_last(&s->events->all));
 }
 
-const struct kept_event *
-events_next(const struct kept_event *e)
+const struct stored_event *
+events_next(const struct stored_event *e)
 {
     return event_of(tree_next(&e->in_all));
 }
 
-const struct kept_event *
-events_prev(const struct kept_event *e)
+const struct stored_event *
+events_prev(const struct stored_event *e)
 {
     return event_of(tree_prev(&e->in_all));
 }
 
 uint64_t
-events_dropped_before(const struct kept_event *e)
+events_dropped_before(const struct stored_event *e)
 {
     return e == oldest_of(e->series) ? e->ordinal : 0;
 }
@@ -277,63 +277,64 @@ next_ordinal(const struct series *series)
 {
     if (series == NULL)
         return 0;
-    return CONTAINER_OF(series->events.head.prev, struct kept_event, in_series)
+    return CONTAINER_OF(series->events.head.prev, struct stored_event, in_series)
                ->ordinal +
            1;
 }
 
 static void
-drop(struct state *s, struct kept_event *e)
+drop(struct state *s, struct stored_event *e)
 {
-    struct note *note = journal_note(s, NOTE_EVENT_GONE);
+    struct undo_record *undo = undo_log_add(s, UNDO_EVENT_GONE);
     unplace(s->events, e);
-    if (note != NULL)
-        note->event = e;
+    if (undo != NULL)
+        undo->event = e;
     else
         mem_free(e);
 }
 
 static uint32_t
-make_room(struct state *s, const struct kept_event *e)
+make_room(struct state *s, const struct stored_event *e)
 {
     const struct tree *by_size = &s->events->by_size[e->fields.actor_kind];
     uint32_t dropped = 0;
     for (int i = 0; i < AGED_AT_ONCE; i++) {
-        struct kept_event *oldest = event_of(tree_first(&s->events->all));
+        struct stored_event *oldest = event_of(tree_first(&s->events->all));
         if (oldest == NULL || oldest->fields.at_ms + EVENTS_KEEP_MS > e->fields.at_ms)
             break;
         drop(s, oldest);
     }
-    for (; !has_room(s->events, e); dropped++) /* bound: its cost over OVERHEAD_BYTES */
+    for (; !has_capacity(s->events, e);
+         dropped++) /* bound: its cost over OVERHEAD_BYTES */
         drop(s,
              oldest_of(CONTAINER_OF(tree_first(by_size), struct series, in_by_size)));
     return dropped;
 }
 
 /* To be changed. */
-static struct noticed *
-touch_noticed(struct state *s, struct queue *q)
+static struct notified *
+touch_notified(struct state *s, struct queue *q)
 {
-    struct note *note = journal_note(s, NOTE_NOTICED);
-    if (note != NULL) {
-        note->noticed.queue = q;
-        note->noticed.old = q->noticed;
+    struct undo_record *undo = undo_log_add(s, UNDO_NOTIFIED);
+    if (undo != NULL) {
+        undo->notified.queue = q;
+        undo->notified.old = q->notified;
     }
-    return &q->noticed;
+    return &q->notified;
 }
 
 static void
-settle_noticed(struct state *s, const struct record_event *fields)
+settle_notified(struct state *s, const struct record_event *fields)
 {
     struct queue *q = state_queue(s, fields->queue);
     if (q != NULL && fields->action == EVENT_DEAD_LETTERS) {
-        struct noticed *noticed = touch_noticed(s, q);
-        noticed->dead_ms = fields->at_ms;
-        noticed->dead_since = 0;
+        struct notified *notified = touch_notified(s, q);
+        notified->dead_ms = fields->at_ms;
+        notified->dead_since = 0;
     } else if (q != NULL && fields->action == EVENT_MISSED && q->subscription != NULL) {
-        struct noticed *noticed = touch_noticed(s, q);
-        noticed->missed_ms = fields->at_ms;
-        noticed->missed = q->subscription->fields.missed;
+        struct notified *notified = touch_notified(s, q);
+        notified->missed_ms = fields->at_ms;
+        notified->missed = q->subscription->fields.missed;
     }
 }
 
@@ -344,34 +345,34 @@ events_add(struct state *s, const struct record_event *fields)
     bytes_put_u64(&frame, next_number(s));
     bytes_put_u64(&frame, next_ordinal(find_series(s->events, fields)));
     events_encode(&frame, fields);
-    struct kept_event *e = kept_new(slice_of(frame.data, frame.size));
+    struct stored_event *e = stored_new(slice_of(frame.data, frame.size));
     assert(e != NULL && "the leader has made an event that no node can read");
     bytes_fini(&frame);
     uint32_t dropped = make_room(s, e);
     place(s->events, e);
-    struct note *note = journal_note(s, NOTE_EVENT_NEW);
-    if (note != NULL)
-        note->event = e;
-    settle_noticed(s, &e->fields);
+    struct undo_record *undo = undo_log_add(s, UNDO_EVENT_NEW);
+    if (undo != NULL)
+        undo->event = e;
+    settle_notified(s, &e->fields);
     return dropped;
 }
 
 void
-events_count_death(struct state *s, struct queue *q)
+events_count_dead_letter(struct state *s, struct queue *q)
 {
-    touch_noticed(s, q)->dead_since++;
+    touch_notified(s, q)->dead_since++;
 }
 
 void
-events_undo(struct state *s, const struct note *note)
+events_undo(struct state *s, const struct undo_record *undo)
 {
-    if (note->kind == NOTE_NOTICED) {
-        note->noticed.queue->noticed = note->noticed.old;
-    } else if (note->kind == NOTE_EVENT_GONE) {
-        place(s->events, note->event);
+    if (undo->kind == UNDO_NOTIFIED) {
+        undo->notified.queue->notified = undo->notified.old;
+    } else if (undo->kind == UNDO_EVENT_GONE) {
+        place(s->events, undo->event);
     } else {
-        unplace(s->events, note->event);
-        mem_free(note->event);
+        unplace(s->events, undo->event);
+        mem_free(undo->event);
     }
 }
 
@@ -410,11 +411,11 @@ events_decode(struct reader *r, struct record_event *ret_fields)
 }
 
 enum status
-image_event_get(struct state *s, struct reader *r)
+snapshot_event_get(struct state *s, struct reader *r)
 {
-    struct kept_event *e = kept_new(read_slice(r, reader_left(r)));
+    struct stored_event *e = stored_new(read_slice(r, reader_left(r)));
     if (e == NULL || e->number < next_number(s) || e->number >= RECORD_NUMBER_LIMIT ||
-        !has_room(s->events, e)) {
+        !has_capacity(s->events, e)) {
         mem_free(e);
         return ST_CORRUPT;
     }
@@ -423,33 +424,33 @@ image_event_get(struct state *s, struct reader *r)
 }
 
 static bool
-is_zero(const struct noticed *n)
+is_zero(const struct notified *n)
 {
     return (n->dead_ms | n->dead_since | n->missed_ms | n->missed) == 0;
 }
 
 bool
-image_noticed_put(struct bytes *out, const struct noticed *noticed)
+snapshot_notified_put(struct bytes *out, const struct notified *notified)
 {
-    if (is_zero(noticed))
+    if (is_zero(notified))
         return false;
-    bytes_put_u64(out, noticed->dead_ms);
-    bytes_put_u64(out, noticed->dead_since);
-    bytes_put_u64(out, noticed->missed_ms);
-    bytes_put_u64(out, noticed->missed);
+    bytes_put_u64(out, notified->dead_ms);
+    bytes_put_u64(out, notified->dead_since);
+    bytes_put_u64(out, notified->missed_ms);
+    bytes_put_u64(out, notified->missed);
     return true;
 }
 
 enum status
-image_noticed_get(struct queue *q, struct reader *r)
+snapshot_notified_get(struct queue *q, struct reader *r)
 {
-    if (q == NULL || !is_zero(&q->noticed))
+    if (q == NULL || !is_zero(&q->notified))
         return ST_CORRUPT;
-    q->noticed.dead_ms = read_u64(r);
-    q->noticed.dead_since = read_u64(r);
-    q->noticed.missed_ms = read_u64(r);
-    q->noticed.missed = read_u64(r);
-    bool are_times = (q->noticed.dead_ms | q->noticed.missed_ms) < RECORD_TIME_LIMIT;
+    q->notified.dead_ms = read_u64(r);
+    q->notified.dead_since = read_u64(r);
+    q->notified.missed_ms = read_u64(r);
+    q->notified.missed = read_u64(r);
+    bool are_times = (q->notified.dead_ms | q->notified.missed_ms) < RECORD_TIME_LIMIT;
     return reader_done(r) && are_times ? ST_OK : ST_CORRUPT;
 }
 
@@ -457,10 +458,10 @@ uint64_t
 digest_events(uint64_t h, const struct state *s)
 {
     LIST_FOREACH (node, &s->queues) {
-        const struct noticed *noticed =
-            &CONTAINER_OF(node, struct queue, in_state)->noticed;
-        h = digest_mix(digest_mix(h, noticed->dead_ms), noticed->dead_since);
-        h = digest_mix(digest_mix(h, noticed->missed_ms), noticed->missed);
+        const struct notified *notified =
+            &CONTAINER_OF(node, struct queue, in_state)->notified;
+        h = digest_mix(digest_mix(h, notified->dead_ms), notified->dead_since);
+        h = digest_mix(digest_mix(h, notified->missed_ms), notified->missed);
     }
     return digest_mix(h, s->events->digest);
 }

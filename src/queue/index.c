@@ -8,7 +8,7 @@
  *                          DEAD <-----------+
  *
  * LEASED has the same arrows as HELD.
- * Any move is legal for place_message(), because a rollback walks the arrows backwards;
+ * Any move is legal for index_move_message(), because a rollback walks the arrows backwards;
  * the verbs (message.c) assert which ones are. */
 #include "queue/index.h"
 
@@ -24,33 +24,33 @@
 #include <assert.h>
 #include <string.h>
 
-struct message_spot
-message_spot(const struct message *m)
+struct message_position
+message_position(const struct message *m)
 {
-    return (struct message_spot){
+    return (struct message_position){
         .queue = m->queue,
         .order = m->order,
         .ready_ms = m->ready_ms,
-        .since = m->held_order, /* and dead_ms and until_ms: the same word */
-        .holder = m->holder,
-        .given = m->given,
+        .since = m->unacked_order, /* and dead_ms and until_ms: the same word */
+        .consumer = m->consumer,
+        .given = m->delivery,
         .deliveries = m->deliveries,
-        .place = m->place,
+        .state = m->state,
         .dead_reason = m->dead_reason,
     };
 }
 
-struct message_spot
+struct message_position
 message_waits_at(const struct message *m, uint64_t order, uint64_t ready_ms)
 {
-    struct message_spot spot = message_spot(m);
-    spot.place = PLACE_WAITING;
-    spot.order = order;
-    spot.ready_ms = ready_ms;
-    spot.holder = NULL;
-    spot.since = 0;
-    spot.dead_reason = 0;
-    return spot;
+    struct message_position position = message_position(m);
+    position.state = MESSAGE_WAITING;
+    position.order = order;
+    position.ready_ms = ready_ms;
+    position.consumer = NULL;
+    position.since = 0;
+    position.dead_reason = 0;
+    return position;
 }
 
 static void
@@ -78,24 +78,24 @@ uncount_message(struct queue *q, const struct message *m)
 static void
 unlink_from_place(struct queue *q, struct message *m)
 {
-    switch (m->place) {
-    case PLACE_NONE:
+    switch (m->state) {
+    case MESSAGE_NONE:
         break;
-    case PLACE_WAITING:
-        waiting_take(q, m);
+    case MESSAGE_WAITING:
+        waiting_remove(q, m);
         break;
-    case PLACE_HELD:
-        list_remove(&m->in_held);
-        m->holder->held_count--;
-        q->counts.held--;
+    case MESSAGE_UNACKED:
+        list_remove(&m->in_unacked);
+        m->consumer->unacked_count--;
+        q->counts.in_flight--;
         break;
-    case PLACE_DEAD:
+    case MESSAGE_DEAD:
         q->counts.dead--;
         q->counts.dead_for[m->dead_reason % DEAD_REASONS]--;
         break;
-    case PLACE_LEASED:
-        leased_take(q, m);
-        q->counts.held--;
+    case MESSAGE_LEASED:
+        leased_remove(q, m);
+        q->counts.in_flight--;
         q->counts.leased--;
         break;
     }
@@ -104,44 +104,46 @@ unlink_from_place(struct queue *q, struct message *m)
 /* The search ends at once except when an acknowledged message comes back in a
  * rollback. */
 struct list_node *
-held_last_until(const struct session *x, uint64_t held_order)
+unacked_last_until(const struct session *x, uint64_t unacked_order)
 {
-    const struct list_node *head = &x->held.head;
-    struct list_node *node = head->prev;
-    while (node != head &&
-           CONTAINER_OF(node, struct message, in_held)->held_order > held_order)
+    const struct list_node *header = &x->unacked.head;
+    struct list_node *node = header->prev;
+    while (node != header &&
+           CONTAINER_OF(node, struct message, in_unacked)->unacked_order >
+               unacked_order)
         node = node->prev;
     return node;
 }
 
 /* At the back, or in front of those that were given later. */
 static void
-link_held(struct queue *q, struct message *m)
+link_unacked(struct queue *q, struct message *m)
 {
-    list_insert_before(held_last_until(m->holder, m->held_order)->next, &m->in_held);
-    m->holder->held_count++;
-    q->counts.held++;
+    list_insert_before(unacked_last_until(m->consumer, m->unacked_order)->next,
+                       &m->in_unacked);
+    m->consumer->unacked_count++;
+    q->counts.in_flight++;
 }
 
 static void
 link_to_place(struct queue *q, struct message *m)
 {
-    switch (m->place) {
-    case PLACE_NONE:
+    switch (m->state) {
+    case MESSAGE_NONE:
         break;
-    case PLACE_WAITING:
+    case MESSAGE_WAITING:
         waiting_add(q, m);
         break;
-    case PLACE_HELD:
-        link_held(q, m);
+    case MESSAGE_UNACKED:
+        link_unacked(q, m);
         break;
-    case PLACE_DEAD:
+    case MESSAGE_DEAD:
         q->counts.dead++;
         q->counts.dead_for[m->dead_reason % DEAD_REASONS]++;
         break;
-    case PLACE_LEASED:
+    case MESSAGE_LEASED:
         leased_add(q, m);
-        q->counts.held++;
+        q->counts.in_flight++;
         q->counts.leased++;
         break;
     }
@@ -149,11 +151,11 @@ link_to_place(struct queue *q, struct message *m)
 
 /* The tree by id that a place belongs to. */
 static struct tree *
-ids_of(struct queue *q, enum place place)
+ids_of(struct queue *q, enum message_state place)
 {
-    if (place == PLACE_NONE)
+    if (place == MESSAGE_NONE)
         return NULL;
-    return place == PLACE_DEAD ? &q->dead : &q->messages;
+    return place == MESSAGE_DEAD ? &q->dead : &q->messages;
 }
 
 static void
@@ -171,9 +173,9 @@ enter_queue(struct queue *q, struct message *m)
 }
 
 static void
-move_ids(struct message *m, struct queue *q, enum place to)
+move_ids(struct message *m, struct queue *q, enum message_state to)
 {
-    struct tree *old_ids = ids_of(m->queue, m->place);
+    struct tree *old_ids = ids_of(m->queue, m->state);
     struct tree *new_ids = ids_of(q, to);
     bool is_same_queue = q == m->queue;
     if (old_ids == new_ids)
@@ -189,24 +191,24 @@ move_ids(struct message *m, struct queue *q, enum place to)
 }
 
 void
-place_message(struct message *m, const struct message_spot *to)
+index_move_message(struct message *m, const struct message_position *to)
 {
     struct queue *q = to->queue;
-    assert((to->place == PLACE_HELD) == (to->holder != NULL));
+    assert((to->state == MESSAGE_UNACKED) == (to->consumer != NULL));
     if (keys_are_used(m->queue))
-        keys_leave(m->queue, m, q == m->queue ? to->place : PLACE_NONE);
+        keys_leave(m->queue, m, q == m->queue ? to->state : MESSAGE_NONE);
     unlink_from_place(m->queue, m);
-    move_ids(m, q, to->place);
+    move_ids(m, q, to->state);
     m->queue = q;
     m->order = to->order;
     m->ready_ms = to->ready_ms;
     m->deliveries = to->deliveries;
-    m->given = to->given;
-    m->holder = to->holder;
-    m->held_order = to->since;
+    m->delivery = to->given;
+    m->consumer = to->consumer;
+    m->unacked_order = to->since;
     m->dead_reason = to->dead_reason;
-    m->place = to->place;
-    m->sent_mark = 0;
+    m->state = to->state;
+    m->sent_seq = 0;
     m->was_sent = m->is_unseen = false;
     link_to_place(q, m);
     if (keys_are_used(q))
@@ -289,18 +291,18 @@ session_set_fields(struct session *x, const struct session_fields *fields)
 }
 
 void
-place_session(struct session *x)
+index_add_session(struct session *x)
 {
-    tree_insert(&x->queue->line, &x->in_line);
+    tree_insert(&x->queue->session_order, &x->in_session_order);
     x->queue->counts.saved_sessions += x->is_saved;
     link_ids(x);
 }
 
 void
-unplace_session(struct session *x)
+index_remove_session(struct session *x)
 {
-    assert(x->held_count == 0 && list_is_empty(&x->held));
-    tree_remove(&x->queue->line, &x->in_line);
+    assert(x->unacked_count == 0 && list_is_empty(&x->unacked));
+    tree_remove(&x->queue->session_order, &x->in_session_order);
     x->queue->counts.saved_sessions -= x->is_saved;
     unlink_ids(x);
 }
@@ -330,8 +332,8 @@ compare_ids(const struct tree_node *a, const struct tree_node *b)
 static int
 compare_line(const struct tree_node *a, const struct tree_node *b)
 {
-    return compare_u64(CONTAINER_OF(a, struct session, in_line)->number,
-                       CONTAINER_OF(b, struct session, in_line)->number);
+    return compare_u64(CONTAINER_OF(a, struct session, in_session_order)->number,
+                       CONTAINER_OF(b, struct session, in_session_order)->number);
 }
 
 int
@@ -355,23 +357,23 @@ queue_new(uint32_t number)
     waiting_init(&q->waiting);
     leased_init(&q->leased);
     dedups_init(q);
-    tree_init(&q->line, compare_line);
+    tree_init(&q->session_order, compare_line);
     q->next_order = 1;
     q->next_session = 1;
-    q->stats = history_new(STATS_COLUMNS);
-    q->usage = history_new(USAGE_HISTORY_COLUMNS);
+    q->stats = stats_history_new(STATS_COLUMNS);
+    q->usage = stats_history_new(USAGE_HISTORY_COLUMNS);
     return q;
 }
 
 void
-place_subscription(struct subscription *sub)
+index_add_subscription(struct subscription *sub)
 {
     list_push_back(&sub->topic->topic->subscriptions, &sub->in_topic);
     sub->topic->topic->subscription_count++;
 }
 
 void
-place_queue(struct state *s, struct queue *q)
+index_add_queue(struct state *s, struct queue *q)
 {
     struct list_node *after = s->queues.head.prev;
     while (after != &s->queues.head &&
@@ -384,16 +386,16 @@ place_queue(struct state *s, struct queue *q)
     q->is_deleted = false;
     q->all_bytes = &s->messages_bytes;
     if (q->subscription != NULL)
-        place_subscription(q->subscription);
+        index_add_subscription(q->subscription);
     s->messages_bytes += q->counts.memory_bytes - q->counts.shared_bytes;
     s->dedups += q->dedups.count;
     q->pins++;
     s->queue_count++;
-    q->changed = ++s->directory_version;
+    q->changed = ++s->queue_cache_version;
 }
 
 void
-unplace_queue(struct state *s, struct queue *q)
+index_remove_queue(struct state *s, struct queue *q)
 {
     assert(!q->is_deleted && q->pins > 0);
     assert((q->topic == NULL || q->topic->subscription_count == 0) &&
@@ -410,11 +412,11 @@ unplace_queue(struct state *s, struct queue *q)
     }
     s->messages_bytes -= q->counts.memory_bytes - q->counts.shared_bytes;
     s->dedups -= q->dedups.count;
-    s->directory_version++;
+    s->queue_cache_version++;
 }
 
 void
-place_setting(struct queue *q, enum setting_id id, uint64_t value)
+index_set_setting(struct queue *q, enum setting_id id, uint64_t value)
 {
     assert((id != SETTING_KEY_MODE || q->settings[id] == value ||
             q->counts.messages == 0) &&
@@ -438,7 +440,7 @@ free_messages(struct state *s, struct tree *ids)
     while (chain != NULL) {
         struct message *m = CONTAINER_OF(chain, struct message, in_by_id);
         chain = chain->next;
-        m->place = PLACE_NONE;
+        m->state = MESSAGE_NONE;
         message_free(s, m);
     }
 }
@@ -447,9 +449,9 @@ static void
 free_sessions(struct queue *q)
 {
     struct tree_node *n;
-    while ((n = tree_first(&q->line)) != NULL) {
-        tree_remove(&q->line, n);
-        mem_free(CONTAINER_OF(n, struct session, in_line));
+    while ((n = tree_first(&q->session_order)) != NULL) {
+        tree_remove(&q->session_order, n);
+        mem_free(CONTAINER_OF(n, struct session, in_session_order));
     }
 }
 
@@ -464,14 +466,14 @@ queue_unpin(struct state *s, struct queue *q)
     free_messages(s, &q->dead);
     free_sessions(q);
     dedups_fini(q);
-    mem_free(q->runs);
+    mem_free(q->tasks);
     mem_free(q->topic == NULL ? NULL : q->topic->segments);
     mem_free(q->topic);
     mem_free(q->subscription);
     map_fini(&q->by_id);
     map_fini(&q->by_session);
     map_fini(&q->by_prev);
-    history_free(q->stats);
-    history_free(q->usage);
+    stats_history_free(q->stats);
+    stats_history_free(q->usage);
     mem_free(q);
 }

@@ -10,15 +10,15 @@
 
 /* All that a move changes. Reading the spot of a message and placing it there again
  * gives the same state. */
-struct message_spot {
+struct message_position {
     struct queue *queue;
     uint64_t order;
     uint64_t ready_ms;
-    uint64_t since; /* dead_ms, held_order or until_ms, by place */
-    struct session *holder;
-    struct given given;
+    uint64_t since; /* dead_ms, unacked_order or until_ms, by place */
+    struct session *consumer;
+    struct delivery_info given;
     uint32_t deliveries;
-    enum place place;
+    enum message_state state;
     uint8_t dead_reason;
 };
 
@@ -33,42 +33,45 @@ struct session_fields {
     bool has_received;
 };
 
-/* Pool. A new message is zeroed; to free it, it must be in PLACE_NONE (its body is
+/* Pool. A new message is zeroed; to free it, it must be in MESSAGE_NONE (its body is
  * put). */
 struct message *message_new(struct state *s) __attribute__((returns_nonnull));
 void message_free(struct state *s, struct message *m);
 void message_pool_fini(struct message_pool *pool);
 
-struct message_spot message_spot(const struct message *m);
+struct message_position message_position(const struct message *m);
 /* Where it is when it waits (again). */
-struct message_spot
+struct message_position
 message_waits_at(const struct message *m, uint64_t order, uint64_t ready_ms);
 /* The handle of its last lease is void from here on. */
 static inline void
-spot_void_handle(struct message_spot *spot)
+position_void_handle(struct message_position *position)
 {
-    spot->given.lease += spot->given.lease > 0;
+    position->given.lease += position->given.lease > 0;
 }
 /* Retention and its time to live count from now. */
 static inline void
-spot_renew(struct message_spot *spot, const struct message_fields *f, uint64_t now_ms)
+position_renew(struct message_position *position,
+               const struct message_fields *f,
+               uint64_t now_ms)
 {
     if (now_ms > f->received_ms)
-        spot->given.renewed_secs = (uint32_t)((now_ms - f->received_ms + 999) / 1000);
+        position->given.renewed_secs =
+            (uint32_t)((now_ms - f->received_ms + 999) / 1000);
 }
-/* From its place to another one, or to and from PLACE_NONE. A held message goes where
- * its held_order belongs, which is the back unless something is taken back. */
-void place_message(struct message *m, const struct message_spot *to);
+/* From its place to another one, or to and from MESSAGE_NONE. A held message goes where
+ * its unacked_order belongs, which is the back unless something is taken back. */
+void index_move_message(struct message *m, const struct message_position *to);
 
 /* The last message that x holds up to that position; the list's head when there is
  * none. */
-struct list_node *held_last_until(const struct session *x, uint64_t held_order);
+struct list_node *unacked_last_until(const struct session *x, uint64_t unacked_order);
 
 struct session_fields session_fields(const struct session *x);
 /* A session that is in no queue yet or no longer. */
-void place_session(struct session *x);
+void index_add_session(struct session *x);
 /* It must hold nothing. */
-void unplace_session(struct session *x);
+void index_remove_session(struct session *x);
 /* Changes the fields of a placed session. When its ids change, the previous one
  * counts as not forgotten. */
 void session_set_fields(struct session *x, const struct session_fields *fields);
@@ -81,12 +84,12 @@ struct queue *queue_new(uint32_t number) __attribute__((returns_nonnull));
 /* The order of state->names. */
 int queue_compare_names(const struct tree_node *a, const struct tree_node *b);
 /* Into the state (a pin) and out of it (which gives the pin to the caller). */
-void place_queue(struct state *s, struct queue *q);
-void unplace_queue(struct state *s, struct queue *q);
+void index_add_queue(struct state *s, struct queue *q);
+void index_remove_queue(struct state *s, struct queue *q);
 /* Among those of its topic. */
-void place_subscription(struct subscription *sub);
+void index_add_subscription(struct subscription *sub);
 /* Also of what follows from it. */
-void place_setting(struct queue *q, enum setting_id id, uint64_t value);
+void index_set_setting(struct queue *q, enum setting_id id, uint64_t value);
 /* Takes a pin back; the last one frees the queue and everything in it. */
 void queue_unpin(struct state *s, struct queue *q);
 

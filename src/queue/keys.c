@@ -18,24 +18,24 @@ struct keys {
     uint64_t members;
 };
 
-struct standing {
+struct sort_key {
     uint64_t rank;     /* fair: the fewer are held the lower; then the priority */
     uint64_t ready_ms; /* this and the rest: of the lane's first message */
     uint64_t order;
     struct uuid id;
 };
 
-struct lane {
-    struct lane *next; /* of the same key */
+struct subqueue {
+    struct subqueue *next; /* of the same key */
     struct tree_node in_line;
-    struct standing standing; /* while it is in the line */
+    struct sort_key standing; /* while it is in the line */
     struct tree members;      /* one at least */
 };
 
-struct key {
+struct message_key_group {
     struct map_node in_keys;
-    struct lane *lanes;
-    uint64_t held;
+    struct subqueue *subqueues;
+    uint64_t unacked;
     bool is_own; /* of one message without a key, whose id it is */
     uint8_t size;
     uint8_t name[];
@@ -103,20 +103,20 @@ find_by_time(const void *m, const struct tree_node *node)
     return compare_times(m, message_of(node));
 }
 
-static struct lane *
-lane_of(const struct tree_node *in_line)
+static struct subqueue *
+subqueue_of(const struct tree_node *in_line)
 {
-    return CONTAINER_OF(in_line, struct lane, in_line);
+    return CONTAINER_OF(in_line, struct subqueue, in_line);
 }
 
 static struct message *
-first_of(const struct lane *lane)
+first_of(const struct subqueue *subqueue)
 {
-    return message_of(tree_first(&lane->members));
+    return message_of(tree_first(&subqueue->members));
 }
 
 static int
-compare_standings(const struct standing *a, const struct standing *b)
+compare_standings(const struct sort_key *a, const struct sort_key *b)
 {
     if (a->rank != b->rank)
         return compare_u64(a->rank, b->rank);
@@ -127,15 +127,15 @@ compare_standings(const struct standing *a, const struct standing *b)
 }
 
 static int
-compare_lanes(const struct tree_node *a, const struct tree_node *b)
+compare_subqueues(const struct tree_node *a, const struct tree_node *b)
 {
-    return compare_standings(&lane_of(a)->standing, &lane_of(b)->standing);
+    return compare_standings(&subqueue_of(a)->standing, &subqueue_of(b)->standing);
 }
 
 static int
 compare_with_rank(const void *rank, const struct tree_node *node)
 {
-    return compare_u64(*(const uint64_t *)rank, lane_of(node)->standing.rank);
+    return compare_u64(*(const uint64_t *)rank, subqueue_of(node)->standing.rank);
 }
 
 /* --- Keys --- */
@@ -152,25 +152,26 @@ static bool
 has_name(const void *wanted, const struct map_node *node)
 {
     const struct name *name = wanted;
-    const struct key *key = CONTAINER_OF(node, struct key, in_keys);
+    const struct message_key_group *key =
+        CONTAINER_OF(node, struct message_key_group, in_keys);
     return key->is_own == name->is_own && key->size == name->text.size &&
            memcmp(key->name, name->text.data, key->size) == 0;
 }
 
-static struct key *
+static struct message_key_group *
 find_key(const struct keys *keys, const struct message *m)
 {
     struct name name = name_of(m);
     uint64_t hash = map_hash(name.text.data, name.text.size);
     struct map_node *node = map_find(&keys->by_name, hash, &name, has_name);
-    return node == NULL ? NULL : CONTAINER_OF(node, struct key, in_keys);
+    return node == NULL ? NULL : CONTAINER_OF(node, struct message_key_group, in_keys);
 }
 
-static struct key *
+static struct message_key_group *
 add_key(struct keys *keys, const struct message *m)
 {
     struct name name = name_of(m);
-    struct key *key = mem_alloc(sizeof *key + name.text.size);
+    struct message_key_group *key = mem_alloc(sizeof *key + name.text.size);
     memset(key, 0, sizeof *key);
     key->is_own = name.is_own;
     key->size = (uint8_t)name.text.size;
@@ -180,10 +181,12 @@ add_key(struct keys *keys, const struct message *m)
 }
 
 /* Where the lane of m is, or is to be. */
-static struct lane **
-find_lane(const struct keys *keys, struct key *key, const struct message *m)
+static struct subqueue **
+find_subqueue(const struct keys *keys,
+              struct message_key_group *key,
+              const struct message *m)
 {
-    struct lane **at = &key->lanes;
+    struct subqueue **at = &key->subqueues;
     while (*at != NULL && keys->mode != KEY_MODE_ORDERED &&
            first_of(*at)->fields.priority != m->fields.priority)
         at = &(*at)->next;
@@ -191,17 +194,19 @@ find_lane(const struct keys *keys, struct key *key, const struct message *m)
 }
 
 static struct tree_node *
-find_member(const struct keys *keys, const struct lane *lane, const struct message *m)
+find_member(const struct keys *keys,
+            const struct subqueue *subqueue,
+            const struct message *m)
 {
-    return tree_find(&lane->members, m,
+    return tree_find(&subqueue->members, m,
                      keys->mode == KEY_MODE_ORDERED ? find_by_order : find_by_time);
 }
 
 static void
-add_member(struct keys *keys, struct key *key, struct message *m)
+add_member(struct keys *keys, struct message_key_group *key, struct message *m)
 {
     struct member *member = mem_calloc(1, sizeof *member);
-    struct lane **at = find_lane(keys, key, m);
+    struct subqueue **at = find_subqueue(keys, key, m);
     if (*at == NULL) {
         *at = mem_calloc(1, sizeof **at);
         tree_init(&(*at)->members,
@@ -213,87 +218,94 @@ add_member(struct keys *keys, struct key *key, struct message *m)
 }
 
 static void
-leave_line(struct keys *keys, struct lane *lane)
+leave_line(struct keys *keys, struct subqueue *subqueue)
 {
-    if (tree_is_linked(&lane->in_line))
-        tree_remove(&keys->line, &lane->in_line);
+    if (tree_is_linked(&subqueue->in_line))
+        tree_remove(&keys->line, &subqueue->in_line);
 }
 
 static void
-remove_member(struct keys *keys, struct key *key, const struct message *m)
+remove_member(struct keys *keys, struct message_key_group *key, const struct message *m)
 {
-    struct lane **at = find_lane(keys, key, m);
-    struct lane *lane = *at;
-    assert(lane != NULL);
-    struct tree_node *node = find_member(keys, lane, m);
+    struct subqueue **at = find_subqueue(keys, key, m);
+    struct subqueue *subqueue = *at;
+    assert(subqueue != NULL);
+    struct tree_node *node = find_member(keys, subqueue, m);
     assert(node != NULL && message_of(node) == m);
-    tree_remove(&lane->members, node);
+    tree_remove(&subqueue->members, node);
     mem_free(CONTAINER_OF(node, struct member, in_key));
     keys->members--;
-    if (lane->members.count > 0)
+    if (subqueue->members.count > 0)
         return;
-    leave_line(keys, lane);
-    *at = lane->next;
-    mem_free(lane);
+    leave_line(keys, subqueue);
+    *at = subqueue->next;
+    mem_free(subqueue);
 }
 
 static bool
-has_room(const struct queue *q, const struct key *key)
+has_capacity(const struct queue *q, const struct message_key_group *key)
 {
     return q->keys->mode != KEY_MODE_LIMIT ||
-           key->held < q->settings[SETTING_KEY_LIMIT];
+           key->unacked < q->settings[SETTING_KEY_LIMIT];
 }
 
 static bool
-may_be_served(const struct queue *q, const struct key *key, const struct lane *lane)
+may_be_served(const struct queue *q,
+              const struct message_key_group *key,
+              const struct subqueue *subqueue)
 {
-    return first_of(lane)->place == PLACE_WAITING && has_room(q, key);
+    return first_of(subqueue)->state == MESSAGE_WAITING && has_capacity(q, key);
 }
 
-static struct standing
-standing_of(const struct queue *q, const struct key *key, const struct lane *lane)
+static struct sort_key
+standing_of(const struct queue *q,
+            const struct message_key_group *key,
+            const struct subqueue *subqueue)
 {
-    const struct message *m = first_of(lane);
-    uint64_t held = q->keys->mode == KEY_MODE_FAIR ? key->held : 0;
-    return (struct standing){held * MESSAGE_PRIORITIES + m->fields.priority,
+    const struct message *m = first_of(subqueue);
+    uint64_t unacked = q->keys->mode == KEY_MODE_FAIR ? key->unacked : 0;
+    return (struct sort_key){unacked * MESSAGE_PRIORITIES + m->fields.priority,
                              m->ready_ms, m->order, m->id};
 }
 
 static bool
-is_in_place(const struct queue *q, const struct key *key, const struct lane *lane)
+is_in_place(const struct queue *q,
+            const struct message_key_group *key,
+            const struct subqueue *subqueue)
 {
-    if (!may_be_served(q, key, lane))
-        return !tree_is_linked(&lane->in_line);
-    struct standing standing = standing_of(q, key, lane);
-    return tree_is_linked(&lane->in_line) &&
-           compare_standings(&standing, &lane->standing) == 0;
+    if (!may_be_served(q, key, subqueue))
+        return !tree_is_linked(&subqueue->in_line);
+    struct sort_key standing = standing_of(q, key, subqueue);
+    return tree_is_linked(&subqueue->in_line) &&
+           compare_standings(&standing, &subqueue->standing) == 0;
 }
 
 static void
-update_line(const struct queue *q, struct key *key)
+update_line(const struct queue *q, struct message_key_group *key)
 {
-    for (struct lane *lane = key->lanes; lane != NULL; lane = lane->next) {
-        if (is_in_place(q, key, lane))
+    for (struct subqueue *subqueue = key->subqueues; subqueue != NULL;
+         subqueue = subqueue->next) {
+        if (is_in_place(q, key, subqueue))
             continue;
-        leave_line(q->keys, lane);
-        lane->standing = standing_of(q, key, lane);
-        if (may_be_served(q, key, lane))
-            tree_insert(&q->keys->line, &lane->in_line);
+        leave_line(q->keys, subqueue);
+        subqueue->standing = standing_of(q, key, subqueue);
+        if (may_be_served(q, key, subqueue))
+            tree_insert(&q->keys->line, &subqueue->in_line);
     }
 }
 
 /* --- Messages come and go --- */
 
 static bool
-is_live(enum place place)
+is_live(enum message_state place)
 {
-    return place != PLACE_NONE && place != PLACE_DEAD;
+    return place != MESSAGE_NONE && place != MESSAGE_DEAD;
 }
 
 static bool
 is_member(const struct keys *keys, const struct message *m)
 {
-    return m->place == PLACE_WAITING || keys->mode == KEY_MODE_ORDERED;
+    return m->state == MESSAGE_WAITING || keys->mode == KEY_MODE_ORDERED;
 }
 
 static struct keys *
@@ -303,7 +315,7 @@ keys_of(struct queue *q)
     if (q->keys == NULL) {
         q->keys = mem_calloc(1, sizeof *q->keys);
         map_init(&q->keys->by_name);
-        tree_init(&q->keys->line, compare_lanes);
+        tree_init(&q->keys->line, compare_subqueues);
     }
     assert((q->keys->mode == mode || q->keys->by_name.count == 0) &&
            "the mode changes only while the queue is empty");
@@ -314,35 +326,35 @@ keys_of(struct queue *q)
 void
 keys_enter(struct queue *q, struct message *m)
 {
-    if (!is_live(m->place))
+    if (!is_live(m->state))
         return;
     struct keys *keys = keys_of(q);
-    struct key *key = m->key != NULL ? m->key : find_key(keys, m);
+    struct message_key_group *key = m->key != NULL ? m->key : find_key(keys, m);
     if (key == NULL)
         key = add_key(keys, m);
     m->key = key;
-    key->held += m->place != PLACE_WAITING;
+    key->unacked += m->state != MESSAGE_WAITING;
     if (is_member(keys, m))
         add_member(keys, key, m);
     update_line(q, key);
 }
 
 void
-keys_leave(struct queue *q, struct message *m, enum place to)
+keys_leave(struct queue *q, struct message *m, enum message_state to)
 {
-    if (!is_live(m->place))
+    if (!is_live(m->state))
         return;
     struct keys *keys = q->keys;
-    struct key *key = m->key;
+    struct message_key_group *key = m->key;
     assert(key != NULL);
-    key->held -= m->place != PLACE_WAITING;
+    key->unacked -= m->state != MESSAGE_WAITING;
     if (is_member(keys, m))
         remove_member(keys, key, m);
     if (is_live(to))
         return;
     m->key = NULL;
     update_line(q, key);
-    if (key->lanes == NULL && key->held == 0) {
+    if (key->subqueues == NULL && key->unacked == 0) {
         map_remove(&keys->by_name, &key->in_keys);
         mem_free(key);
     }
@@ -356,22 +368,23 @@ keys_limit_changed(struct queue *q)
         return;
     for (struct tree_node *n = tree_first(&q->leased); n != NULL; n = tree_next(n))
         update_line(q, CONTAINER_OF(n, struct message, in_leased)->key);
-    for (struct tree_node *n = tree_first(&q->line); n != NULL; n = tree_next(n)) {
-        const struct session *x = CONTAINER_OF(n, struct session, in_line);
-        LIST_FOREACH (node, &x->held)
-            update_line(q, CONTAINER_OF(node, struct message, in_held)->key);
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
+         n = tree_next(n)) {
+        const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
+        LIST_FOREACH (node, &x->unacked)
+            update_line(q, CONTAINER_OF(node, struct message, in_unacked)->key);
     }
 }
 
 static void
-free_lane(struct lane *lane)
+free_subqueue(struct subqueue *subqueue)
 {
     struct tree_node *member;
-    while ((member = tree_first(&lane->members)) != NULL) {
-        tree_remove(&lane->members, member);
+    while ((member = tree_first(&subqueue->members)) != NULL) {
+        tree_remove(&subqueue->members, member);
         mem_free(CONTAINER_OF(member, struct member, in_key));
     }
-    mem_free(lane);
+    mem_free(subqueue);
 }
 
 void
@@ -381,11 +394,12 @@ keys_free(struct keys *keys)
     if (keys == NULL)
         return;
     while ((node = map_any(&keys->by_name)) != NULL) {
-        struct key *key = CONTAINER_OF(node, struct key, in_keys);
-        while (key->lanes != NULL) {
-            struct lane *lane = key->lanes;
-            key->lanes = lane->next;
-            free_lane(lane);
+        struct message_key_group *key =
+            CONTAINER_OF(node, struct message_key_group, in_keys);
+        while (key->subqueues != NULL) {
+            struct subqueue *subqueue = key->subqueues;
+            key->subqueues = subqueue->next;
+            free_subqueue(subqueue);
         }
         map_remove(&keys->by_name, node);
         mem_free(key);
@@ -406,10 +420,11 @@ keys_ready(const struct queue *q, uint64_t now_ms)
     const struct tree *line = &q->keys->line;
     const struct tree_node *node = tree_first(line);
     while (node != NULL) {
-        struct message *m = first_of(lane_of(node));
+        struct message *m = first_of(subqueue_of(node));
         if (m->ready_ms <= now_ms)
             return m;
-        node = tree_lower(line, &lane_of(node)->standing.rank, true, compare_with_rank);
+        node = tree_lower(line, &subqueue_of(node)->standing.rank, true,
+                          compare_with_rank);
     }
     return NULL;
 }
@@ -419,18 +434,19 @@ keys_ready_beside(const struct queue *q, const struct message *m, uint64_t now_m
 {
     if (q->keys->mode != KEY_MODE_ORDERED)
         return NULL;
-    const struct tree_node *next = tree_next(find_member(q->keys, m->key->lanes, m));
+    const struct tree_node *next =
+        tree_next(find_member(q->keys, m->key->subqueues, m));
     struct message *beside = next == NULL ? NULL : message_of(next);
-    return beside != NULL && beside->place == PLACE_WAITING &&
+    return beside != NULL && beside->state == MESSAGE_WAITING &&
                    beside->ready_ms <= now_ms
                ? beside
                : NULL;
 }
 
 bool
-keys_have_room(const struct message *m)
+keys_have_capacity(const struct message *m)
 {
-    return has_room(m->queue, m->key);
+    return has_capacity(m->queue, m->key);
 }
 
 /* --- Check --- */
@@ -438,17 +454,18 @@ keys_have_room(const struct message *m)
 static const char *
 check_message(const struct queue *q, const struct message *m)
 {
-    struct key *key = find_key(q->keys, m);
+    struct message_key_group *key = find_key(q->keys, m);
     if (key == NULL || key != m->key)
         return "a message has a key that is not known";
-    const struct lane *lane = *find_lane(q->keys, key, m);
-    const struct tree_node *node = lane == NULL ? NULL : find_member(q->keys, lane, m);
+    const struct subqueue *subqueue = *find_subqueue(q->keys, key, m);
+    const struct tree_node *node =
+        subqueue == NULL ? NULL : find_member(q->keys, subqueue, m);
     if ((node != NULL && message_of(node) == m) != is_member(q->keys, m))
         return "a message is not among those of its key, or should not be";
-    if (node != NULL && node == tree_first(&lane->members) &&
-        !tree_check(&lane->members))
+    if (node != NULL && node == tree_first(&subqueue->members) &&
+        !tree_check(&subqueue->members))
         return "the messages of a key are out of order";
-    if (lane != NULL && !is_in_place(q, key, lane))
+    if (subqueue != NULL && !is_in_place(q, key, subqueue))
         return "a key does not stand in the line as it should";
     return NULL;
 }

@@ -28,9 +28,9 @@ keys_keep_order(const struct queue *q)
     return q->settings[SETTING_KEY_MODE] == KEY_MODE_ORDERED;
 }
 
-/* The queue uses keys. m is about to leave its place for that one (PLACE_NONE: it leaves
+/* The queue uses keys. m is about to leave its place for that one (MESSAGE_NONE: it leaves
  * the queue), or has come to its place. Between the two the index is not to be asked. */
-void keys_leave(struct queue *q, struct message *m, enum place to);
+void keys_leave(struct queue *q, struct message *m, enum message_state to);
 void keys_enter(struct queue *q, struct message *m);
 /* The setting key-limit has changed. O(held messages). */
 void keys_limit_changed(struct queue *q);
@@ -42,7 +42,7 @@ struct message *
 keys_ready_beside(const struct queue *q, const struct message *m, uint64_t now_ms);
 
 /* Of limit: fewer than key-limit are held of the key of m. */
-bool keys_have_room(const struct message *m);
+bool keys_have_capacity(const struct message *m);
 
 /* Walks everything; NULL, or what is wrong. */
 const char *keys_check(const struct queue *q);

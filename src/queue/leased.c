@@ -44,7 +44,7 @@ leased_add(struct queue *q, struct message *m)
 }
 
 void
-leased_take(struct queue *q, struct message *m)
+leased_remove(struct queue *q, struct message *m)
 {
     tree_remove(&q->leased, &m->in_leased);
 }

@@ -10,7 +10,7 @@
 /* Of a queue's own: src/queue/index*.c. */
 void leased_init(struct tree *leased);
 void leased_add(struct queue *q, struct message *m);
-void leased_take(struct queue *q, struct message *m);
+void leased_remove(struct queue *q, struct message *m);
 /* Another one stands where a message with this order and end would. */
 bool leased_is_taken(const struct queue *q, uint64_t until_ms, uint64_t order);
 

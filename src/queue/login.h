@@ -23,7 +23,7 @@ struct login_secret {
 };
 
 /* What was the login before, and is one still for a while. */
-struct kept_login {
+struct previous_login {
     struct login_secret login;
     uint64_t until_ms; /* cluster time; 0: there is none */
 };

@@ -39,7 +39,7 @@ has_prev_id(const void *key, const struct map_node *node)
 static int
 compare_number(const void *key, const struct tree_node *node)
 {
-    uint64_t number = CONTAINER_OF(node, struct session, in_line)->number;
+    uint64_t number = CONTAINER_OF(node, struct session, in_session_order)->number;
     uint64_t wanted = *(const uint64_t *)key;
     return (wanted > number) - (wanted < number);
 }
@@ -63,7 +63,7 @@ state_queue_by_name(const struct state *s, struct slice name)
 struct queue *
 queue_dead_target(const struct state *s, const struct queue *q)
 {
-    uint32_t number = (uint32_t)q->settings[SETTING_DEAD_LETTERS_TO];
+    uint32_t number = (uint32_t)q->settings[SETTING_DEAD_LETTER_QUEUE];
     struct queue *target =
         number == 0 || number == q->number ? NULL : state_queue(s, number);
     return target == NULL || target->topic != NULL ? NULL : target;
@@ -81,7 +81,7 @@ queue_is_dead_target(const struct state *s, const struct queue *q)
 {
     LIST_FOREACH (node, &s->queues)
         if (CONTAINER_OF(node, struct queue, in_state)
-                ->settings[SETTING_DEAD_LETTERS_TO] == q->number)
+                ->settings[SETTING_DEAD_LETTER_QUEUE] == q->number)
             return true;
     return false;
 }
@@ -157,6 +157,6 @@ queue_session(const struct queue *q, const struct uuid *id)
 struct session *
 queue_session_by_number(const struct queue *q, uint64_t number)
 {
-    struct tree_node *node = tree_find(&q->line, &number, compare_number);
-    return node == NULL ? NULL : CONTAINER_OF(node, struct session, in_line);
+    struct tree_node *node = tree_find(&q->session_order, &number, compare_number);
+    return node == NULL ? NULL : CONTAINER_OF(node, struct session, in_session_order);
 }

@@ -17,7 +17,7 @@ make(struct state *s,
      struct blob *body)
 {
     const struct message_fields *f = &publish->fields;
-    assert(message_fields_are_good(f) && "a field is out of its range");
+    assert(message_fields_are_valid(f) && "a field is out of its range");
     assert(publish->order < RECORD_NUMBER_LIMIT);
     assert(body->size == message_fields_blob_bytes(f));
     assert(queue_id_is_free(q, &publish->id) && "this id is in the queue already");
@@ -26,7 +26,7 @@ make(struct state *s,
     m->id = publish->id;
     m->fields = *f;
     message_hold_blob(s, m, body);
-    m->image_mark = s->image_mark; /* a running image leaves it out */
+    m->snapshot_generation = s->snapshot_generation; /* a running image leaves it out */
     return m;
 }
 
@@ -37,13 +37,13 @@ queue_publish(struct state *s,
               struct blob *body)
 {
     struct message *m = make(s, q, publish, body);
-    struct message_spot spot = {
+    struct message_position position = {
         .queue = q,
-        .place = PLACE_WAITING,
+        .state = MESSAGE_WAITING,
         .order = publish->order,
         .ready_ms = message_fields_ready_ms(&m->fields),
     };
-    message_move(s, m, &spot, NULL);
+    message_move(s, m, &position, NULL);
     if (publish->dedup.size > 0 && m->fields.envelope_size == 0) /* else the topic's */
         dedup_add(s, q, publish);
     return m;
@@ -58,27 +58,29 @@ queue_replay(struct state *s,
 {
     struct message *m = make(s, q, publish, body);
     uint64_t ready_ms = message_fields_ready_ms(&m->fields);
-    struct message_spot spot =
+    struct message_position position =
         message_waits_at(m, publish->order, ready_ms > now_ms ? ready_ms : now_ms);
-    spot_renew(&spot, &m->fields, now_ms);
+    position_renew(&position, &m->fields, now_ms);
     /* Somebody may still have a handle of an earlier copy, which had the same id. So the
      * numbers of its leases begin at one of 2^30 places, by its order. */
-    spot.given.lease =
+    position.given.lease =
         1u << 30 | (uint32_t)(publish->order * UINT64_C(0x9e3779b97f4a7c15) >> 34);
-    message_move(s, m, &spot, NULL);
+    message_move(s, m, &position, NULL);
     return m;
 }
 
 /* Of one that is given to somebody. */
 static void
-count_delivery(const struct message *m, uint64_t now_ms, struct message_spot *spot)
+count_delivery(const struct message *m,
+               uint64_t now_ms,
+               struct message_position *position)
 {
-    assert(m->place == PLACE_WAITING && "only a waiting message can be given");
-    spot->deliveries++;
-    if (spot->given.first_ms != 0)
+    assert(m->state == MESSAGE_WAITING && "only a waiting message can be given");
+    position->deliveries++;
+    if (position->given.first_ms != 0)
         return;
     /* A stamp may be a little old. */
-    spot->given.first_ms =
+    position->given.first_ms =
         now_ms > m->fields.received_ms ? now_ms : m->fields.received_ms;
 }
 
@@ -87,19 +89,19 @@ count_delivery(const struct message *m, uint64_t now_ms, struct message_spot *sp
 void
 message_assign(struct state *s, struct message *m, struct session *to, uint64_t now_ms)
 {
-    assert(m->queue == to->queue && to->held_count < LIMIT_CAPACITY);
-    struct message_spot spot = message_spot(m);
-    count_delivery(m, now_ms, &spot);
-    spot.place = PLACE_HELD;
-    spot_void_handle(&spot);
-    spot.holder = to;
-    spot.since = to->next_held;
+    assert(m->queue == to->queue && to->unacked_count < LIMIT_CAPACITY);
+    struct message_position position = message_position(m);
+    count_delivery(m, now_ms, &position);
+    position.state = MESSAGE_UNACKED;
+    position_void_handle(&position);
+    position.consumer = to;
+    position.since = to->next_unacked;
     if (m->fields.durability > 0) {
         session_received(s, to);
-        to->next_held++;
+        to->next_unacked++;
     }
-    struct trail_event event = {now_ms, to->number, TRAIL_HELD};
-    message_move(s, m, &spot, m->trail != NULL ? &event : NULL);
+    struct msg_history_event event = {now_ms, to->number, MSG_HISTORY_DELIVERED};
+    message_move(s, m, &position, m->history != NULL ? &event : NULL);
 }
 
 void
@@ -108,42 +110,43 @@ message_lease(struct state *s,
               const struct record_lease *lease,
               uint64_t now_ms)
 {
-    assert((lease->lease > m->given.lease || m->given.lease == UINT32_MAX) &&
+    assert((lease->lease > m->delivery.lease || m->delivery.lease == UINT32_MAX) &&
            "lease numbers grow until they wrap around");
-    struct message_spot spot = message_spot(m);
-    count_delivery(m, now_ms, &spot);
-    spot.place = PLACE_LEASED;
-    spot.since = lease->until_ms;
-    spot.given.lease = lease->lease;
-    struct trail_event event = {now_ms, 0, TRAIL_HELD};
-    message_move(s, m, &spot, m->trail != NULL ? &event : NULL);
+    struct message_position position = message_position(m);
+    count_delivery(m, now_ms, &position);
+    position.state = MESSAGE_LEASED;
+    position.since = lease->until_ms;
+    position.given.lease = lease->lease;
+    struct msg_history_event event = {now_ms, 0, MSG_HISTORY_DELIVERED};
+    message_move(s, m, &position, m->history != NULL ? &event : NULL);
 }
 
 void
 message_extend(struct state *s, struct message *m, const struct record_lease *lease)
 {
-    assert(m->place == PLACE_LEASED || m->place == PLACE_WAITING);
-    assert(m->given.lease > 0 &&
-           (lease->lease >= m->given.lease || m->given.lease == UINT32_MAX) &&
+    assert(m->state == MESSAGE_LEASED || m->state == MESSAGE_WAITING);
+    assert(m->delivery.lease > 0 &&
+           (lease->lease >= m->delivery.lease || m->delivery.lease == UINT32_MAX) &&
            "it had another lease");
-    struct message_spot spot = message_spot(m);
-    spot.place = PLACE_LEASED;
-    spot.since = lease->until_ms;
-    spot.given.lease = lease->lease;
-    message_move(s, m, &spot, NULL);
+    struct message_position position = message_position(m);
+    position.state = MESSAGE_LEASED;
+    position.since = lease->until_ms;
+    position.given.lease = lease->lease;
+    message_move(s, m, &position, NULL);
 }
 
 void
 message_release(struct state *s, struct message *m, uint64_t order, uint64_t now_ms)
 {
-    assert(m->place == PLACE_HELD || m->place == PLACE_DEAD);
-    if (m->place == PLACE_DEAD) {
+    assert(m->state == MESSAGE_UNACKED || m->state == MESSAGE_DEAD);
+    if (m->state == MESSAGE_DEAD) {
         message_redrive(s, m, m->queue, order, now_ms);
         return;
     }
-    struct message_spot spot = message_waits_at(m, order, now_ms);
-    struct trail_event event = {now_ms, message_holder(m), TRAIL_RELEASED};
-    message_move(s, m, &spot, &event);
+    struct message_position position = message_waits_at(m, order, now_ms);
+    struct msg_history_event event = {now_ms, message_consumer(m),
+                                      MSG_HISTORY_RELEASED};
+    message_move(s, m, &position, &event);
 }
 
 void
@@ -153,32 +156,32 @@ message_redrive(struct state *s,
                 uint64_t order,
                 uint64_t now_ms)
 {
-    assert(m->place == PLACE_DEAD || m->place == PLACE_WAITING);
+    assert(m->state == MESSAGE_DEAD || m->state == MESSAGE_WAITING);
     if (to != m->queue && !queue_id_is_free(to, &m->id)) {
         message_remove(s, m);
         return;
     }
-    struct message_spot spot = message_waits_at(m, order, now_ms);
-    spot.deliveries = spot.given.deliveries_before = 0;
-    spot_renew(&spot, &m->fields, now_ms);
+    struct message_position position = message_waits_at(m, order, now_ms);
+    position.deliveries = position.given.deliveries_before = 0;
+    position_renew(&position, &m->fields, now_ms);
     if (to != m->queue) {
-        spot.queue = to;
-        spot.given.origin = 0;
-        spot.given.first_ms = 0;
-        spot_void_handle(&spot);
+        position.queue = to;
+        position.given.source_queue = 0;
+        position.given.first_ms = 0;
+        position_void_handle(&position);
     }
-    struct trail_event event = {now_ms, 0, TRAIL_REDRIVEN};
-    message_move(s, m, &spot, &event);
+    struct msg_history_event event = {now_ms, 0, MSG_HISTORY_REDRIVEN};
+    message_move(s, m, &position, &event);
 }
 
 void
 message_remove(struct state *s, struct message *m)
 {
-    assert(m->place != PLACE_NONE && "this message is gone already");
-    struct message_spot spot = message_spot(m);
-    spot.place = PLACE_NONE;
-    spot.holder = NULL;
-    message_move(s, m, &spot, NULL);
+    assert(m->state != MESSAGE_NONE && "this message is gone already");
+    struct message_position position = message_position(m);
+    position.state = MESSAGE_NONE;
+    position.consumer = NULL;
+    message_move(s, m, &position, NULL);
 }
 
 void
@@ -187,18 +190,19 @@ message_to_dlq(struct state *s,
                enum dead_reason reason,
                uint64_t now_ms)
 {
-    assert(m->place != PLACE_NONE && m->place != PLACE_DEAD);
+    assert(m->state != MESSAGE_NONE && m->state != MESSAGE_DEAD);
     assert(m->fields.durability > 0 && "one of durability 0 cannot go to the DLQ");
     if (m->is_damaged)
         reason = DEAD_DAMAGED;
-    struct message_spot spot = message_spot(m);
-    spot_void_handle(&spot);
-    spot.place = PLACE_DEAD;
-    spot.holder = NULL;
-    spot.since = now_ms;
-    spot.dead_reason = (uint8_t)reason;
-    struct trail_event event = {now_ms, message_holder(m), trail_of_death(reason)};
-    message_move(s, m, &spot, &event);
+    struct message_position position = message_position(m);
+    position_void_handle(&position);
+    position.state = MESSAGE_DEAD;
+    position.consumer = NULL;
+    position.since = now_ms;
+    position.dead_reason = (uint8_t)reason;
+    struct msg_history_event event = {now_ms, message_consumer(m),
+                                      msg_history_kind_of_reason(reason)};
+    message_move(s, m, &position, &event);
 }
 
 void

@@ -36,16 +36,16 @@ struct late_blocks {
 #define IS_WRITTEN(f, name) ((f)->name != message_fields_default().name)
 
 static inline bool
-is_within(uint64_t value, uint64_t least, uint64_t most)
+is_within(uint64_t value, uint64_t min, uint64_t max)
 {
-    return value >= least && value <= most;
+    return value >= min && value <= max;
 }
 
 static uint8_t
 count_late(const struct message_fields *f)
 {
     uint8_t count = 0;
-#define COUNT(number, name, least, most) count = (uint8_t)(count + IS_WRITTEN(f, name));
+#define COUNT(number, name, min, max) count = (uint8_t)(count + IS_WRITTEN(f, name));
     LATE_FIELDS(COUNT)
     return count;
 }
@@ -53,7 +53,7 @@ count_late(const struct message_fields *f)
 static void
 put_late(struct bytes *out, const struct message_fields *f)
 {
-#define PUT(number, name, least, most)                                                 \
+#define PUT(number, name, min, max)                                                    \
     if (IS_WRITTEN(f, name)) {                                                         \
         bytes_put_u8(out, number);                                                     \
         bytes_put_varint(out, f->name);                                                \
@@ -124,10 +124,10 @@ get_late(struct reader *r,
     *last = number;
     if (number >= LATE_BLOCKS)
         return get_block(r, number, value, blocks);
-#define GET(its_number, name, least, most)                                             \
+#define GET(its_number, name, min, max)                                                \
     if (number == its_number) {                                                        \
         f->name = (__typeof__(f->name))value;                                          \
-        return value <= most && IS_WRITTEN(f, name) ? ST_OK : ST_CORRUPT;              \
+        return value <= max && IS_WRITTEN(f, name) ? ST_OK : ST_CORRUPT;               \
     }
     LATE_FIELDS(GET)
     return ST_VERSION;
@@ -157,10 +157,10 @@ get_all_late(struct reader *r,
 }
 
 bool
-message_fields_are_good(const struct message_fields *f)
+message_fields_are_valid(const struct message_fields *f)
 {
-#define CHECK(number, name, least, most)                                               \
-    if (!is_within(f->name, least, most))                                              \
+#define CHECK(number, name, min, max)                                                  \
+    if (!is_within(f->name, min, max))                                                 \
         return false;
     LATE_FIELDS(CHECK)
     return f->received_ms < RECORD_TIME_LIMIT && f->delay_secs <= LIMIT_SCHEDULE_SECS &&
@@ -179,7 +179,7 @@ record_publish_set_body(struct record_publish *publish,
     publish->fields.body_size = (uint32_t)body.size;
     publish->fields.body_crc = crc32c(0, body.data, body.size);
     publish->dedup = publish->envelope = slice_of(NULL, 0);
-    publish->place.is_archived = false;
+    publish->location.is_archived = false;
     publish->fields.envelope_size = 0;
     record_publish_set_attributes(publish, 0, slice_of(NULL, 0));
 }
@@ -195,7 +195,7 @@ record_publish_set_attributes(struct record_publish *publish,
 }
 
 bool
-record_publish_is_whole(const struct record_publish *publish)
+record_publish_is_intact(const struct record_publish *publish)
 {
     return publish->fields.body_crc ==
            crc32c(0, publish->body.data, publish->body.size);
@@ -212,12 +212,12 @@ record_publish_put(struct bytes *out,
     uint8_t place[PLACE_BYTES];
     struct late_blocks blocks = {
         publish->attributes, publish->dedup, publish->envelope, {NULL, 0}};
-    if (publish->place.is_archived) {
-        put_u64(place, publish->place.segment);
-        put_u32(place + 8, publish->place.offset);
+    if (publish->location.is_archived) {
+        put_u64(place, publish->location.segment);
+        put_u32(place + 8, publish->location.offset);
         blocks.place = slice_of(place, sizeof place);
     }
-    assert(record_publish_is_whole(publish));
+    assert(record_publish_is_intact(publish));
     uint8_t *fixed = bytes_extend(out, FIXED_BYTES);
     memcpy(fixed, publish->id.b, UUID_SIZE);
     put_u64(fixed + 16, publish->order);
@@ -260,28 +260,28 @@ record_publish_get(struct reader *r,
     f->body_size = read_u32(r);
     f->body_crc = read_u32(r);
     uint32_t crc = r->bad ? 0 : crc32c(0, fields, (size_t)(r->at - fields));
-    uint32_t head_crc = read_u32(r);
+    uint32_t header_crc = read_u32(r);
     const uint8_t *rest = r->at;
     enum status status = get_all_late(r, late_count, f, &blocks);
     ret_publish->attributes = blocks.attributes;
     ret_publish->dedup = blocks.dedup;
     ret_publish->envelope = blocks.envelope;
-    ret_publish->place =
-        (struct archive_place){.is_archived = blocks.place.size == PLACE_BYTES};
-    if (ret_publish->place.is_archived) {
-        ret_publish->place.segment = get_u64(blocks.place.data);
-        ret_publish->place.offset = get_u32(blocks.place.data + 8);
+    ret_publish->location =
+        (struct archive_location){.is_archived = blocks.place.size == PLACE_BYTES};
+    if (ret_publish->location.is_archived) {
+        ret_publish->location.segment = get_u64(blocks.place.data);
+        ret_publish->location.offset = get_u32(blocks.place.data + 8);
     }
     ret_publish->key = read_slice(r, f->key_size);
     crc = r->bad ? 0 : crc32c(crc, rest, (size_t)(r->at - rest));
     ret_publish->body = read_slice(r, f->body_size);
-    ret_publish->encoded = slice_of(fields - RECORD_HEAD_BYTES,
-                                    RECORD_HEAD_BYTES + (size_t)(r->at - fields));
-    return !r->bad && crc == head_crc ? status : ST_CORRUPT;
+    ret_publish->encoded = slice_of(fields - RECORD_HEADER_BYTES,
+                                    RECORD_HEADER_BYTES + (size_t)(r->at - fields));
+    return !r->bad && crc == header_crc ? status : ST_CORRUPT;
 }
 
 bool
-record_publish_find_place(struct slice fields, struct archive_place *ret_place)
+record_publish_find_location(struct slice fields, struct archive_location *ret_place)
 {
     if (fields.size < LATE_AT)
         return false;
@@ -291,8 +291,8 @@ record_publish_find_place(struct slice fields, struct archive_place *ret_place)
         uint64_t value = read_varint(&r);
         struct slice block = read_slice(&r, number >= LATE_BLOCKS ? value : 0);
         if (number == LATE_PLACE && block.size == PLACE_BYTES) {
-            *ret_place = (struct archive_place){true, get_u32(block.data + 8),
-                                                get_u64(block.data)};
+            *ret_place = (struct archive_location){true, get_u32(block.data + 8),
+                                                   get_u64(block.data)};
             return true;
         }
     }
@@ -300,59 +300,59 @@ record_publish_find_place(struct slice fields, struct archive_place *ret_place)
 }
 
 void
-image_message_put(struct bytes *out, const struct message *m)
+snapshot_message_put(struct bytes *out, const struct message *m)
 {
     const struct message_fields *f = &m->fields;
     const struct late_blocks blocks = {.attributes = message_attributes(m),
                                        .envelope = message_envelope(m)};
     size_t before = out->size;
-    assert(f->durability > 0 && m->place != PLACE_NONE);
+    assert(f->durability > 0 && m->state != MESSAGE_NONE);
     bytes_put_u32(out, m->queue->number);
     bytes_put(out, m->id.b, UUID_SIZE);
-    bytes_put_u8(out, (uint8_t)m->place);
-    bytes_put_u8(out, m->is_damaged            ? DEAD_DAMAGED
-                      : m->place == PLACE_DEAD ? m->dead_reason
-                                               : 0);
+    bytes_put_u8(out, (uint8_t)m->state);
+    bytes_put_u8(out, m->is_damaged              ? DEAD_DAMAGED
+                      : m->state == MESSAGE_DEAD ? m->dead_reason
+                                                 : 0);
     bytes_put_u8(out, f->type);
     bytes_put_u8(out, f->durability);
     bytes_put_u64(out, m->order);
     bytes_put_u64(out, m->ready_ms);
     bytes_put_u64(out, f->received_ms);
-    bytes_put_u64(out, m->place == PLACE_WAITING ? 0 : m->held_order);
-    bytes_put_u64(out, m->place == PLACE_HELD ? m->holder->number : 0);
+    bytes_put_u64(out, m->state == MESSAGE_WAITING ? 0 : m->unacked_order);
+    bytes_put_u64(out, m->state == MESSAGE_UNACKED ? m->consumer->number : 0);
     bytes_put_u32(out, f->delay_secs);
     bytes_put_u32(out, m->deliveries);
     bytes_put_u32(out, f->body_crc);
     bytes_put_u8(out, f->key_size);
     bytes_put_u8(out, (uint8_t)(count_late(f) + count_blocks(&blocks)));
     bytes_put_u16(out, 0);
-    assert(out->size - before == IMAGE_MESSAGE_HEAD_BYTES);
+    assert(out->size - before == SNAPSHOT_MESSAGE_HEADER_BYTES);
     put_late(out, f);
     put_blocks(out, &blocks);
 }
 
 enum status
-image_message_get(struct reader *r,
-                  struct message *m,
-                  struct message_spot *ret_spot,
-                  struct image_message *ret_rest)
+snapshot_message_get(struct reader *r,
+                     struct message *m,
+                     struct message_position *ret_position,
+                     struct snapshot_message *ret_rest)
 {
     struct message_fields *f = &m->fields;
     struct late_blocks blocks;
     *f = message_fields_default();
     ret_rest->queue = read_u32(r);
     read_copy(r, m->id.b, UUID_SIZE);
-    ret_rest->place = read_u8(r);
-    ret_spot->dead_reason = read_u8(r);
+    ret_rest->state = read_u8(r);
+    ret_position->dead_reason = read_u8(r);
     f->type = read_u8(r);
     f->durability = read_u8(r);
-    ret_spot->order = read_u64(r);
-    ret_spot->ready_ms = read_u64(r);
+    ret_position->order = read_u64(r);
+    ret_position->ready_ms = read_u64(r);
     f->received_ms = read_u64(r);
-    ret_spot->since = read_u64(r);
-    ret_rest->holder = read_u64(r);
+    ret_position->since = read_u64(r);
+    ret_rest->consumer = read_u64(r);
     f->delay_secs = read_u32(r);
-    ret_spot->deliveries = read_u32(r);
+    ret_position->deliveries = read_u32(r);
     f->body_crc = read_u32(r);
     f->key_size = read_u8(r);
     uint8_t late_count = read_u8(r);
@@ -363,67 +363,71 @@ image_message_get(struct reader *r,
     ret_rest->attributes = blocks.attributes;
     ret_rest->envelope = blocks.envelope;
     ret_rest->body_and_key = read_slice(r, reader_left(r));
-    m->is_damaged = ret_spot->dead_reason == DEAD_DAMAGED;
-    if (m->is_damaged && ret_rest->place != PLACE_DEAD)
-        ret_spot->dead_reason = 0; /* not yet: the next leader moves it */
+    m->is_damaged = ret_position->dead_reason == DEAD_DAMAGED;
+    if (m->is_damaged && ret_rest->state != MESSAGE_DEAD)
+        ret_position->dead_reason = 0; /* not yet: the next leader moves it */
     if (r->bad || zero != 0 || blocks.dedup.size > 0 || blocks.place.size > 0 ||
         f->key_size > ret_rest->body_and_key.size)
         return ST_CORRUPT;
     f->body_size = (uint32_t)ret_rest->body_and_key.size - f->key_size;
-    bool is_good = message_fields_are_good(f) && f->durability > 0 &&
-                   record_envelope_is_valid(blocks.envelope, f) &&
-                   ret_rest->place > PLACE_NONE && ret_rest->place <= PLACE_LEASED &&
-                   ret_spot->ready_ms < 2 * RECORD_TIME_LIMIT;
-    return is_good ? ST_OK : ST_CORRUPT;
+    bool is_valid = message_fields_are_valid(f) && f->durability > 0 &&
+                    record_envelope_is_valid(blocks.envelope, f) &&
+                    ret_rest->state > MESSAGE_NONE &&
+                    ret_rest->state <= MESSAGE_LEASED &&
+                    ret_position->ready_ms < 2 * RECORD_TIME_LIMIT;
+    return is_valid ? ST_OK : ST_CORRUPT;
 }
 
 bool
-message_was_given(const struct message *m)
+message_was_delivered(const struct message *m)
 {
-    return m->given.first_ms != 0 || m->given.lease != 0 || m->given.origin != 0 ||
-           m->given.deliveries_before != 0 || m->given.renewed_secs != 0;
+    return m->delivery.first_ms != 0 || m->delivery.lease != 0 ||
+           m->delivery.source_queue != 0 || m->delivery.deliveries_before != 0 ||
+           m->delivery.renewed_secs != 0;
 }
 
 void
-image_given_put(struct bytes *out, const struct message *m)
+snapshot_delivery_put(struct bytes *out, const struct message *m)
 {
-    bytes_put_u64(out, m->given.first_ms);
-    bytes_put_u32(out, m->given.lease);
-    bytes_put_u32(out, m->given.origin);
-    bytes_put_u32(out, m->given.deliveries_before);
-    if (m->given.renewed_secs != 0)
-        bytes_put_u32(out, m->given.renewed_secs);
+    bytes_put_u64(out, m->delivery.first_ms);
+    bytes_put_u32(out, m->delivery.lease);
+    bytes_put_u32(out, m->delivery.source_queue);
+    bytes_put_u32(out, m->delivery.deliveries_before);
+    if (m->delivery.renewed_secs != 0)
+        bytes_put_u32(out, m->delivery.renewed_secs);
 }
 
 void
-image_given_get(struct reader *r, struct message *m)
+snapshot_delivery_get(struct reader *r, struct message *m)
 {
-    m->given.first_ms = read_u64(r);
-    m->given.lease = read_u32(r);
-    m->given.origin = read_u32(r);
-    m->given.deliveries_before = read_u32(r);
+    m->delivery.first_ms = read_u64(r);
+    m->delivery.lease = read_u32(r);
+    m->delivery.source_queue = read_u32(r);
+    m->delivery.deliveries_before = read_u32(r);
     if (reader_left(r) > 0)
-        m->given.renewed_secs = read_u32(r);
-    if (m->given.deliveries_before > m->deliveries)
+        m->delivery.renewed_secs = read_u32(r);
+    if (m->delivery.deliveries_before > m->deliveries)
         r->bad = true;
 }
 
 static uint64_t
-mix_trail(uint64_t h, const struct trail *trail)
+mix_msg_history(uint64_t h, const struct msg_history *msg_history)
 {
-    h = digest_mix(h, (uint64_t)trail->dropped << 32 | trail->count);
-    for (uint8_t i = 0; i < trail->count; i++) {
-        const struct trail_event *e = &trail->events[i];
+    h = digest_mix(h, (uint64_t)msg_history->dropped << 32 | msg_history->count);
+    for (uint8_t i = 0; i < msg_history->count; i++) {
+        const struct msg_history_event *e = &msg_history->events[i];
         h = digest_mix(digest_mix(digest_mix(h, e->at_ms), e->session), e->kind);
     }
-    return trail->text == NULL ? h : digest_mix_bytes(h, blob_slice(trail->text));
+    return msg_history->text == NULL
+               ? h
+               : digest_mix_bytes(h, blob_slice(msg_history->text));
 }
 
 uint64_t
 digest_message(const struct message *m)
 {
     const struct message_fields *f = &m->fields;
-    uint64_t small = (uint64_t)m->place | (uint64_t)f->type << 8 |
+    uint64_t small = (uint64_t)m->state | (uint64_t)f->type << 8 |
                      (uint64_t)f->durability << 16 | (uint64_t)m->queue->number << 32;
     uint64_t h = digest_mix_id(digest_mix(DIGEST_SEED, small), &m->id);
     h = digest_mix(h, m->order);
@@ -437,21 +441,22 @@ digest_message(const struct message *m)
         h = digest_mix_bytes(h, message_attributes(m));
     if (f->envelope_size > 0)
         h = digest_mix_bytes(h, message_envelope(m));
-    if (m->place == PLACE_HELD)
-        h = digest_mix(digest_mix(h, m->holder->number), m->held_order);
-    if (m->place == PLACE_DEAD)
+    if (m->state == MESSAGE_UNACKED)
+        h = digest_mix(digest_mix(h, m->consumer->number), m->unacked_order);
+    if (m->state == MESSAGE_DEAD)
         h = digest_mix(digest_mix(h, m->dead_reason), m->dead_ms);
-    if (m->place == PLACE_LEASED)
+    if (m->state == MESSAGE_LEASED)
         h = digest_mix(h, m->until_ms);
-    if (message_was_given(m)) {
-        h = digest_mix(digest_mix(h, m->given.first_ms), m->given.deliveries_before);
-        h = digest_mix(h, (uint64_t)m->given.lease << 32 | m->given.origin);
-        if (m->given.renewed_secs != 0)
-            h = digest_mix(h, m->given.renewed_secs);
+    if (message_was_delivered(m)) {
+        h = digest_mix(digest_mix(h, m->delivery.first_ms),
+                       m->delivery.deliveries_before);
+        h = digest_mix(h, (uint64_t)m->delivery.lease << 32 | m->delivery.source_queue);
+        if (m->delivery.renewed_secs != 0)
+            h = digest_mix(h, m->delivery.renewed_secs);
     }
-#define MIX(number, name, least, most)                                                 \
+#define MIX(number, name, min, max)                                                    \
     if (IS_WRITTEN(f, name))                                                           \
         h = digest_mix(h, (uint64_t)number << 56 | f->name);
     LATE_FIELDS(MIX)
-    return m->trail == NULL ? h : mix_trail(h, m->trail);
+    return m->history == NULL ? h : mix_msg_history(h, m->history);
 }

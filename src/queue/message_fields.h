@@ -4,7 +4,7 @@
  * record, the image, struct message, what administrators see. So a new field is written
  * here, in three places: the struct, its default, and LATE_FIELDS; nobody else has to know
  * of it to keep it. What a move changes (place, order, deliveries) is not here: struct
- * message_spot in queue/index.h. */
+ * message_position in queue/index.h. */
 #ifndef HF_QUEUE_MESSAGE_FIELDS_H
 #define HF_QUEUE_MESSAGE_FIELDS_H
 
@@ -79,12 +79,12 @@ message_fields_blob_bytes(const struct message_fields *f)
 }
 
 /* Every field is in its range. */
-bool message_fields_are_good(const struct message_fields *f);
+bool message_fields_are_valid(const struct message_fields *f);
 
 #define DEDUP_BYTES 128 /* a dedupid at most */
 
 /* Where the record of a publish to a topic goes in the archive (queue/topic.h). */
-struct archive_place {
+struct archive_location {
     bool is_archived;
     uint32_t offset;  /* in the segment */
     uint64_t segment; /* the position of its start */
@@ -101,7 +101,7 @@ struct record_publish {
     struct slice attributes; /* the same */
     struct slice dedup;      /* the same id again is the same message; empty: none */
     struct slice envelope;   /* borrowed; of a topic's message */
-    struct archive_place place;
+    struct archive_location location;
     struct slice encoded; /* after decoding: the whole record, from its type on */
 };
 
@@ -114,12 +114,12 @@ void record_publish_set_attributes(struct record_publish *publish,
                                    struct slice attributes);
 /* Whether the body is the one that was published (CRC-32C). Encoding asserts it,
  * decoding does not ask: a damaged body can still be named. */
-bool record_publish_is_whole(const struct record_publish *publish);
+bool record_publish_is_intact(const struct record_publish *publish);
 
 /* The rest is for src/queue alone. The byte tables are in man/holdfast-files.5. */
 
 struct message;
-struct message_spot;
+struct message_position;
 
 /* fields_at: where the record's queue number begins, which the checksum covers too. */
 void record_publish_put(struct bytes *out,
@@ -132,15 +132,16 @@ enum status record_publish_get(struct reader *r,
                                struct record_publish *ret_publish) MUST_USE;
 
 /* The place alone, without looking at checksums. False: it has none. */
-bool record_publish_find_place(struct slice fields, struct archive_place *ret_place);
+bool record_publish_find_location(struct slice fields,
+                                  struct archive_location *ret_place);
 
 /* A message in an image but for its body and key, which stand after it. */
-void image_message_put(struct bytes *out, const struct message *m);
+void snapshot_message_put(struct bytes *out, const struct message *m);
 
-struct image_message {
+struct snapshot_message {
     uint32_t queue;
-    uint64_t holder; /* number of the session that holds it, or 0 */
-    uint8_t place;
+    uint64_t consumer; /* number of the session that holds it, or 0 */
+    uint8_t state;
     struct slice body_and_key;
     struct slice envelope;
     struct slice attributes;
@@ -148,16 +149,16 @@ struct image_message {
 
 /* Fills in the id and fields of m, and the spot without holder and place; ST_CORRUPT:
  * what no leader writes. Whether it fits the queue is not asked. */
-enum status image_message_get(struct reader *r,
-                              struct message *m,
-                              struct message_spot *ret_spot,
-                              struct image_message *ret_rest) MUST_USE;
+enum status snapshot_message_get(struct reader *r,
+                                 struct message *m,
+                                 struct message_position *ret_position,
+                                 struct snapshot_message *ret_rest) MUST_USE;
 
 /* What is known of a message's deliveries, beside how many there were: a frame of its
  * own after it, of those that have any of it. */
-bool message_was_given(const struct message *m);
-void image_given_put(struct bytes *out, const struct message *m);
-void image_given_get(struct reader *r, struct message *m);
+bool message_was_delivered(const struct message *m);
+void snapshot_delivery_put(struct bytes *out, const struct message *m);
+void snapshot_delivery_get(struct reader *r, struct message *m);
 
 /* One durable message, with its place. */
 uint64_t digest_message(const struct message *m);

@@ -9,106 +9,109 @@
 #include <assert.h>
 #include <string.h>
 
-#define LEAST_CAPACITY 2
+#define MIN_CAPACITY 2
 
 static const struct {
     const char *name;
     const char *reason;
-} kinds[TRAIL_KIND_COUNT] = {
+} kinds[MSG_HISTORY_KIND_COUNT] = {
     [0] = {"", ""},
-    [TRAIL_HELD] = {"held", ""},
-    [TRAIL_ENDED] = {"returned", "session-end"},
-    [TRAIL_EXPIRED] = {"returned", "timeout"},
-    [TRAIL_CLOSED] = {"returned", "session-ended-by-operator"},
-    [TRAIL_RELEASED] = {"returned", "released"},
-    [TRAIL_NACKED] = {"dead", "nack"},
-    [TRAIL_MOVED] = {"dead", "moved"},
-    [TRAIL_DAMAGED] = {"dead", "damaged"},
-    [TRAIL_REDRIVEN] = {"redriven", ""},
-    [TRAIL_OVERDUE] = {"returned", "lease-over"},
-    [TRAIL_EXHAUSTED] = {"dead", "attempts"},
-    [TRAIL_DETACHED] = {"returned", "link-end"},
+    [MSG_HISTORY_DELIVERED] = {"held", ""},
+    [MSG_HISTORY_ENDED] = {"returned", "session-end"},
+    [MSG_HISTORY_EXPIRED] = {"returned", "timeout"},
+    [MSG_HISTORY_CLOSED] = {"returned", "session-ended-by-operator"},
+    [MSG_HISTORY_RELEASED] = {"returned", "released"},
+    [MSG_HISTORY_NACKED] = {"dead", "nack"},
+    [MSG_HISTORY_MOVED] = {"dead", "moved"},
+    [MSG_HISTORY_DAMAGED] = {"dead", "damaged"},
+    [MSG_HISTORY_REDRIVEN] = {"redriven", ""},
+    [MSG_HISTORY_OVERDUE] = {"returned", "lease-over"},
+    [MSG_HISTORY_EXHAUSTED] = {"dead", "attempts"},
+    [MSG_HISTORY_DETACHED] = {"returned", "link-end"},
 };
 
 const char *
-trail_name(uint8_t kind)
+msg_history_name(uint8_t kind)
 {
-    assert(kind < TRAIL_KIND_COUNT);
+    assert(kind < MSG_HISTORY_KIND_COUNT);
     return kinds[kind].name;
 }
 
 const char *
-trail_reason(uint8_t kind)
+msg_history_reason(uint8_t kind)
 {
-    assert(kind < TRAIL_KIND_COUNT);
+    assert(kind < MSG_HISTORY_KIND_COUNT);
     return kinds[kind].reason;
 }
 
 uint8_t
-trail_of_death(enum dead_reason reason)
+msg_history_kind_of_reason(enum dead_reason reason)
 {
     static const uint8_t of[DEAD_REASONS] = {
-        [DEAD_NACK] = TRAIL_NACKED,
-        [DEAD_MOVED] = TRAIL_MOVED,
-        [DEAD_DAMAGED] = TRAIL_DAMAGED,
-        [DEAD_ATTEMPTS] = TRAIL_EXHAUSTED,
+        [DEAD_NACK] = MSG_HISTORY_NACKED,
+        [DEAD_MOVED] = MSG_HISTORY_MOVED,
+        [DEAD_DAMAGED] = MSG_HISTORY_DAMAGED,
+        [DEAD_ATTEMPTS] = MSG_HISTORY_EXHAUSTED,
     };
     assert((unsigned)reason < DEAD_REASONS);
     return of[reason];
 }
 
 static size_t
-trail_size(uint8_t capacity)
+msg_history_size(uint8_t capacity)
 {
-    return sizeof(struct trail) + capacity * sizeof(struct trail_event);
+    return sizeof(struct msg_history) + capacity * sizeof(struct msg_history_event);
 }
 
-/* Room for one more event; TRAIL_MOST at most. */
-static struct trail *
+/* Room for one more event; MSG_HISTORY_MAX at most. */
+static struct msg_history *
 make_room(struct message *m)
 {
-    struct trail *t = m->trail;
+    struct msg_history *t = m->history;
     if (t == NULL) {
-        t = mem_calloc(1, trail_size(LEAST_CAPACITY));
-        t->capacity = LEAST_CAPACITY;
-    } else if (t->count == t->capacity && t->count < TRAIL_MOST) {
+        t = mem_calloc(1, msg_history_size(MIN_CAPACITY));
+        t->capacity = MIN_CAPACITY;
+    } else if (t->count == t->capacity && t->count < MSG_HISTORY_MAX) {
         uint8_t capacity = (uint8_t)(t->capacity * 2);
-        struct trail *more = mem_calloc(1, trail_size(capacity));
-        memcpy(more, t, trail_size(t->count));
+        struct msg_history *more = mem_calloc(1, msg_history_size(capacity));
+        memcpy(more, t, msg_history_size(t->count));
         more->capacity = capacity;
         mem_free(t);
         t = more;
     }
-    m->trail = t;
+    m->history = t;
     return t;
 }
 
 static bool
 is_reading_of_dead(const struct message *m, uint8_t kind)
 {
-    return m->given.origin != 0 && m->fields.envelope_size > 0 &&
-           (kind == TRAIL_HELD || strcmp(trail_name(kind), "returned") == 0);
+    return m->delivery.source_queue != 0 && m->fields.envelope_size > 0 &&
+           (kind == MSG_HISTORY_DELIVERED ||
+            strcmp(msg_history_name(kind), "returned") == 0);
 }
 
 void
-trail_add(struct state *s, struct message *m, const struct trail_event *event)
+msg_history_add(struct state *s,
+                struct message *m,
+                const struct msg_history_event *event)
 {
     if (m->fields.durability == 0)
         return;
-    assert(event->kind > 0 && event->kind < TRAIL_KIND_COUNT);
-    if (m->trail != NULL && is_reading_of_dead(m, event->kind))
+    assert(event->kind > 0 && event->kind < MSG_HISTORY_KIND_COUNT);
+    if (m->history != NULL && is_reading_of_dead(m, event->kind))
         return;
-    struct trail *t = make_room(m);
-    struct note *note = journal_note(s, NOTE_TRAIL);
-    if (note != NULL)
-        note->trail.message = m;
-    if (t->count == TRAIL_MOST) {
-        if (note != NULL) {
-            note->trail.lost = t->events[TRAIL_FIRST];
-            note->trail.has_lost = true;
+    struct msg_history *t = make_room(m);
+    struct undo_record *undo = undo_log_add(s, UNDO_MSG_HISTORY);
+    if (undo != NULL)
+        undo->msg_history.message = m;
+    if (t->count == MSG_HISTORY_MAX) {
+        if (undo != NULL) {
+            undo->msg_history.lost = t->events[MSG_HISTORY_FIRST];
+            undo->msg_history.has_lost = true;
         }
-        memmove(&t->events[TRAIL_FIRST], &t->events[TRAIL_FIRST + 1],
-                (TRAIL_MOST - TRAIL_FIRST - 1) * sizeof t->events[0]);
+        memmove(&t->events[MSG_HISTORY_FIRST], &t->events[MSG_HISTORY_FIRST + 1],
+                (MSG_HISTORY_MAX - MSG_HISTORY_FIRST - 1) * sizeof t->events[0]);
         t->count--;
         t->dropped++;
     }
@@ -116,35 +119,35 @@ trail_add(struct state *s, struct message *m, const struct trail_event *event)
 }
 
 void
-trail_undo(struct message *m, const struct trail_event *lost)
+msg_history_undo(struct message *m, const struct msg_history_event *lost)
 {
-    struct trail *t = m->trail;
+    struct msg_history *t = m->history;
     assert(t != NULL && t->count > 0);
     t->count--;
     if (lost != NULL) {
-        memmove(&t->events[TRAIL_FIRST + 1], &t->events[TRAIL_FIRST],
-                (TRAIL_MOST - TRAIL_FIRST - 1) * sizeof t->events[0]);
-        t->events[TRAIL_FIRST] = *lost;
+        memmove(&t->events[MSG_HISTORY_FIRST + 1], &t->events[MSG_HISTORY_FIRST],
+                (MSG_HISTORY_MAX - MSG_HISTORY_FIRST - 1) * sizeof t->events[0]);
+        t->events[MSG_HISTORY_FIRST] = *lost;
         t->count++;
         t->dropped--;
     }
     if (t->count == 0) {
         mem_free(t);
-        m->trail = NULL;
+        m->history = NULL;
     }
 }
 
 uint8_t
-trail_death(const struct message *m, uint64_t *ret_ms)
+msg_history_dead_reason(const struct message *m, uint64_t *ret_ms)
 {
-    *ret_ms = m->place == PLACE_DEAD ? m->dead_ms : m->ready_ms;
-    if (m->place == PLACE_DEAD || m->trail == NULL)
+    *ret_ms = m->state == MESSAGE_DEAD ? m->dead_ms : m->ready_ms;
+    if (m->state == MESSAGE_DEAD || m->history == NULL)
         return m->dead_reason;
-    for (unsigned i = m->trail->count; i-- > 0;) {
+    for (unsigned i = m->history->count; i-- > 0;) {
         for (enum dead_reason reason = DEAD_NACK; reason < DEAD_REASONS; reason++) {
-            if (m->trail->events[i].kind != trail_of_death(reason))
+            if (m->history->events[i].kind != msg_history_kind_of_reason(reason))
                 continue;
-            *ret_ms = m->trail->events[i].at_ms;
+            *ret_ms = m->history->events[i].at_ms;
             return (uint8_t)reason;
         }
     }
@@ -152,32 +155,34 @@ trail_death(const struct message *m, uint64_t *ret_ms)
 }
 
 const char *
-trail_death_name(uint8_t reason)
+msg_history_dead_reason_name(uint8_t reason)
 {
-    return reason == 0 ? "unknown" : trail_reason(trail_of_death(reason));
+    return reason == 0 ? "unknown"
+                       : msg_history_reason(msg_history_kind_of_reason(reason));
 }
 
 struct slice
-trail_text(const struct message *m)
+msg_history_text(const struct message *m)
 {
-    bool has_text = m->trail != NULL && m->trail->text != NULL;
-    return has_text ? blob_slice(m->trail->text) : slice_of(NULL, 0);
+    bool has_text = m->history != NULL && m->history->text != NULL;
+    return has_text ? blob_slice(m->history->text) : slice_of(NULL, 0);
 }
 
 bool
-trail_has_text(const struct message *m, const struct slice *text)
+msg_history_has_text(const struct message *m, const struct slice *text)
 {
-    return text == NULL || slice_equal(trail_text(m), *text);
+    return text == NULL || slice_equal(msg_history_text(m), *text);
 }
 
 struct blob *
-trail_get_text(const struct message *m)
+msg_history_get_text(const struct message *m)
 {
-    return m->trail == NULL || m->trail->text == NULL ? NULL : blob_get(m->trail->text);
+    return m->history == NULL || m->history->text == NULL ? NULL
+                                                          : blob_get(m->history->text);
 }
 
 bool
-trail_is_text(struct slice text)
+msg_history_is_text(struct slice text)
 {
     return text.size > 0 && text.size <= LIMIT_REASON_BYTES && utf8_is_valid(text);
 }
@@ -186,80 +191,80 @@ trail_is_text(struct slice text)
 static struct blob *
 swap_text(struct state *s, struct message *m, struct blob *text)
 {
-    assert(m->trail != NULL && "a reason for a message that never failed");
-    if (s->image != NULL)
-        image_touch(s->image, m);
-    struct blob *old = m->trail->text;
-    m->trail->text = text;
+    assert(m->history != NULL && "a reason for a message that never failed");
+    if (s->snapshot != NULL)
+        snapshot_touch(s->snapshot, m);
+    struct blob *old = m->history->text;
+    m->history->text = text;
     return old;
 }
 
 void
-trail_set_text(struct state *s, struct message *m, struct slice text)
+msg_history_set_text(struct state *s, struct message *m, struct slice text)
 {
     struct blob *old = swap_text(s, m, blob_copy(text));
-    struct note *note = journal_note(s, NOTE_TEXT);
-    if (note == NULL) {
+    struct undo_record *undo = undo_log_add(s, UNDO_TEXT);
+    if (undo == NULL) {
         blob_put(old);
         return;
     }
-    note->text.message = m;
-    note->text.old = old;
+    undo->text.message = m;
+    undo->text.old = old;
 }
 
 void
-trail_undo_text(struct state *s, struct message *m, struct blob *old)
+msg_history_undo_text(struct state *s, struct message *m, struct blob *old)
 {
     blob_put(swap_text(s, m, old));
 }
 
 void
-trail_encode(struct bytes *out, const struct trail *trail)
+msg_history_encode(struct bytes *out, const struct msg_history *msg_history)
 {
-    bytes_put_u32(out, trail->dropped);
-    bytes_put_u8(out, trail->count);
-    for (uint8_t i = 0; i < trail->count; i++) {
-        bytes_put_u64(out, trail->events[i].at_ms);
-        bytes_put_u64(out, trail->events[i].session);
-        bytes_put_u8(out, trail->events[i].kind);
+    bytes_put_u32(out, msg_history->dropped);
+    bytes_put_u8(out, msg_history->count);
+    for (uint8_t i = 0; i < msg_history->count; i++) {
+        bytes_put_u64(out, msg_history->events[i].at_ms);
+        bytes_put_u64(out, msg_history->events[i].session);
+        bytes_put_u8(out, msg_history->events[i].kind);
     }
-    if (trail->text != NULL)
-        bytes_put_slice(out, blob_slice(trail->text));
+    if (msg_history->text != NULL)
+        bytes_put_slice(out, blob_slice(msg_history->text));
 }
 
 enum status
-trail_decode(struct reader *r, struct message *m)
+msg_history_decode(struct reader *r, struct message *m)
 {
     uint32_t dropped = read_u32(r);
     uint8_t count = read_u8(r);
-    uint8_t capacity = LEAST_CAPACITY;
-    if (r->bad || count == 0 || count > TRAIL_MOST ||
-        (dropped > 0 && count < TRAIL_MOST))
+    uint8_t capacity = MIN_CAPACITY;
+    if (r->bad || count == 0 || count > MSG_HISTORY_MAX ||
+        (dropped > 0 && count < MSG_HISTORY_MAX))
         return ST_CORRUPT;
     while (capacity < count)
         capacity = (uint8_t)(capacity * 2);
-    struct trail *t = mem_try_calloc(1, trail_size(capacity));
+    struct msg_history *t = mem_try_calloc(1, msg_history_size(capacity));
     if (t == NULL)
         return ST_NOMEM;
     t->capacity = capacity;
     t->dropped = dropped;
     t->count = count;
-    bool is_good = true;
-    for (uint8_t i = 0; is_good && i < t->count; i++) {
-        struct trail_event *e = &t->events[i];
+    bool is_valid = true;
+    for (uint8_t i = 0; is_valid && i < t->count; i++) {
+        struct msg_history_event *e = &t->events[i];
         e->at_ms = read_u64(r);
         e->session = read_u64(r);
         e->kind = read_u8(r);
-        is_good = !r->bad && e->at_ms < RECORD_TIME_LIMIT &&
-                  e->session < RECORD_NUMBER_LIMIT && e->kind > 0 &&
-                  e->kind < TRAIL_KIND_COUNT;
+        is_valid = !r->bad && e->at_ms < RECORD_TIME_LIMIT &&
+                   e->session < RECORD_NUMBER_LIMIT && e->kind > 0 &&
+                   e->kind < MSG_HISTORY_KIND_COUNT;
     }
     struct slice text = read_slice(r, reader_left(r));
-    if (!is_good || (text.size > 0 && !trail_is_text(text))) {
+    if (!is_valid || (text.size > 0 && !msg_history_is_text(text))) {
         mem_free(t);
         return ST_CORRUPT;
     }
     t->text = text.size > 0 ? blob_copy(text) : NULL;
-    m->trail = t;
+    m->history = t;
     return ST_OK;
 }

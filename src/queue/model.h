@@ -1,7 +1,7 @@
 /* Model: what a queue is made of: messages, sessions, and the queue around them.
  *
  * Open to src/queue, whose verbs alone write, and to the leader's broker, which has its
- * own parts here (sent_mark, was_sent, is_unseen, leader). queue/state.h has the rules. */
+ * own parts here (sent_seq, was_sent, is_unseen, leader). queue/state.h has the rules. */
 #ifndef HF_QUEUE_MODEL_H
 #define HF_QUEUE_MODEL_H
 
@@ -13,27 +13,27 @@
 #include "queue/record.h"
 
 struct dedup;
-struct history;
-struct key;
+struct stats_history;
+struct message_key_group;
 struct keys;
-struct runs;
+struct task_list;
 struct subscription;
 struct topic;
-struct trail;
+struct msg_history;
 
-enum place {
-    PLACE_NONE, /* not in the queue: not yet published, or gone */
-    PLACE_WAITING,
-    PLACE_HELD,
-    PLACE_DEAD,
-    PLACE_LEASED, /* held until a time, by somebody who need not be connected */
+enum message_state {
+    MESSAGE_NONE, /* not in the queue: not yet published, or gone */
+    MESSAGE_WAITING,
+    MESSAGE_UNACKED,
+    MESSAGE_DEAD,
+    MESSAGE_LEASED, /* held until a time, by somebody who need not be connected */
 };
 
 /* What else is known of a message's deliveries. */
-struct given {
+struct delivery_info {
     uint64_t first_ms; /* when it was given first; 0: never */
-    uint32_t lease;  /* number of its last lease, 0: none; with the id it is a handle */
-    uint32_t origin; /* number of the queue whose dead letter it was; 0: none */
+    uint32_t lease; /* number of its last lease, 0: none; with the id it is a handle */
+    uint32_t source_queue; /* number of the queue whose dead letter it was; 0: none */
     uint32_t deliveries_before; /* those of that queue */
     /* From its acceptance to its last redrive, its replay, or its death in a subscription,
      * rounded up. */
@@ -44,30 +44,32 @@ struct message {
     struct map_node in_by_id;
     struct tree_node in_ids; /* q->messages or q->dead */
     union {
-        struct tree_node in_waiting; /* PLACE_WAITING */
-        struct list_node in_held;    /* PLACE_HELD: session->held */
-        struct tree_node in_leased;  /* PLACE_LEASED */
+        struct tree_node in_waiting; /* MESSAGE_WAITING */
+        struct list_node in_unacked; /* MESSAGE_UNACKED: session->held */
+        struct tree_node in_leased;  /* MESSAGE_LEASED */
     };
     struct uuid id;
     struct message_fields fields;
     uint64_t order;
     uint64_t ready_ms;
     union {
-        uint64_t dead_ms; /* PLACE_DEAD: when */
-        /* PLACE_HELD: ascending in session->held; one of durability 0 uses none up */
-        uint64_t held_order;
-        uint64_t until_ms; /* PLACE_LEASED: when it comes back */
+        uint64_t dead_ms; /* MESSAGE_DEAD: when */
+        /* MESSAGE_UNACKED: ascending in session->held; one of durability 0 uses none up */
+        uint64_t unacked_order;
+        uint64_t until_ms; /* MESSAGE_LEASED: when it comes back */
     };
     struct queue *queue;
-    struct session *holder; /* PLACE_HELD */
-    uint64_t sent_mark;     /* leader: delivery number on its connection, 0: none */
-    struct blob *body;      /* the body, the key, the attributes, the envelope */
-    struct trail *trail;    /* what became of it (queue/message_history.h), or NULL */
-    struct key *key;        /* while it is in the index of queue/keys.h; else NULL */
-    uint32_t deliveries;    /* times given to somebody */
-    struct given given;
-    uint32_t image_mark; /* the last image that has it already */
-    enum place place : 8;
+    struct session *consumer; /* MESSAGE_UNACKED */
+    uint64_t sent_seq;        /* leader: delivery number on its connection, 0: none */
+    struct blob *body;        /* the body, the key, the attributes, the envelope */
+    struct msg_history
+        *history; /* what became of it (queue/message_history.h), or NULL */
+    struct message_key_group
+        *key;            /* while it is in the index of queue/keys.h; else NULL */
+    uint32_t deliveries; /* times given to somebody */
+    struct delivery_info delivery;
+    uint32_t snapshot_generation; /* the last image that has it already */
+    enum message_state state : 8;
     uint8_t dead_reason;
     bool is_damaged : 1; /* its body is not what was published: for nobody */
     bool was_sent : 1;   /* leader: its whole frame was handed to TLS for this holder */
@@ -78,16 +80,16 @@ struct message {
 struct session {
     struct map_node in_by_session; /* under id */
     struct map_node in_by_prev;    /* under prev_id, when has_prev and not forgotten */
-    struct tree_node in_line;      /* q->line, by number */
-    struct list held;              /* messages, in the order given */
+    struct tree_node in_session_order; /* q->line, by number */
+    struct list unacked;               /* messages, in the order given */
     struct queue *queue;
     struct uuid id;
-    struct uuid prev_id; /* the id that the last resume replaced */
-    uint64_t number;     /* place in the line */
-    uint64_t saved_ms;   /* is_saved: since when */
-    uint64_t next_held;  /* held_order of the next durable message */
+    struct uuid prev_id;   /* the id that the last resume replaced */
+    uint64_t number;       /* place in the line */
+    uint64_t saved_ms;     /* is_saved: since when */
+    uint64_t next_unacked; /* unacked_order of the next durable message */
     uint32_t capacity;
-    uint32_t held_count;
+    uint32_t unacked_count;
     bool has_prev;
     bool is_saved;
     bool is_link;           /* it ends with its connection, and is never resumed */
@@ -97,8 +99,8 @@ struct session {
 };
 
 struct queue_counts {
-    uint64_t messages; /* all, with the dead ones */
-    uint64_t held;     /* by sessions that are connected or saved, and leased ones */
+    uint64_t messages;  /* all, with the dead ones */
+    uint64_t in_flight; /* by sessions that are connected or saved, and leased ones */
     uint64_t leased;
     uint64_t dead;
     uint64_t dead_for[DEAD_REASONS]; /* by dead_reason */
@@ -119,17 +121,17 @@ struct queue_totals {
     uint64_t redelivered; /* of these, not for the first time */
     uint64_t acked;
     uint64_t nacked;
-    uint64_t returned; /* given back by sessions and leases that ended */
+    uint64_t requeued; /* given back by sessions and leases that ended */
     uint64_t redriven;
     uint64_t replayed;
-    uint64_t runs_failed;
+    uint64_t tasks_failed;
     uint64_t deleted; /* by administrators, purges and expiry */
     uint64_t dead_for[DEAD_REASONS];
 };
 
 /* What notices have told of a queue (queue/events.h). Replicated, so that a new leader
  * neither forgets one nor repeats it. */
-struct noticed {
+struct notified {
     uint64_t dead_ms;    /* the last one about dead letters */
     uint64_t dead_since; /* how many have died since */
     uint64_t missed_ms;  /* the last one about what a subscription has missed */
@@ -149,33 +151,33 @@ struct queue {
     uint64_t changed_ms; /* when its settings last changed */
     uint64_t settings[SETTING_COUNT];
     struct login_secret logins[ROLE_COUNT];
-    struct kept_login kept_logins[ROLE_COUNT];
+    struct previous_login previous_logins[ROLE_COUNT];
     struct map by_id;
-    struct map by_session; /* sessions by id */
-    struct map by_prev;    /* and by the id before */
-    struct tree messages;  /* waiting and held, by id */
-    struct tree dead;      /* by id */
-    struct tree waiting;   /* queue/waiting.h */
-    struct tree leased;    /* queue/leased.h */
-    struct keys *keys;     /* queue/keys.h, or NULL */
-    struct tree line;      /* sessions by number */
-    struct map dedups;     /* queue/dedup.h */
+    struct map by_session;     /* sessions by id */
+    struct map by_prev;        /* and by the id before */
+    struct tree messages;      /* waiting and held, by id */
+    struct tree dead;          /* by id */
+    struct tree waiting;       /* queue/waiting.h */
+    struct tree leased;        /* queue/leased.h */
+    struct keys *keys;         /* queue/keys.h, or NULL */
+    struct tree session_order; /* sessions by number */
+    struct map dedups;         /* queue/dedup.h */
     struct tree dedup_order;
-    struct runs *runs;                 /* queue/task.h, or NULL */
+    struct task_list *tasks;           /* queue/task.h, or NULL */
     struct topic *topic;               /* queue/topic.h; NULL: it is none */
     struct subscription *subscription; /* queue/subscription.h; the same */
     uint64_t next_order;               /* above every order ever used here */
     uint64_t next_session;
     struct queue_counts counts;
-    struct noticed noticed;
+    struct notified notified;
     uint64_t *all_bytes;        /* state->messages_bytes */
     struct queue_totals totals; /* leader's */
-    struct history *stats;
-    struct history *usage;
-    uint32_t image_mark; /* the last image that it is in */
-    bool is_deleted;     /* only in the journal still */
-    uint64_t changed;    /* state->directory_version when it was */
-    void *leader;        /* the broker's part, NULL on followers */
+    struct stats_history *stats;
+    struct stats_history *usage;
+    uint32_t snapshot_generation; /* the last image that it is in */
+    bool is_deleted;              /* only in the journal still */
+    uint64_t changed;             /* state->queue_cache_version when it was */
+    void *leader;                 /* the broker's part, NULL on followers */
 };
 
 struct slice message_body(const struct message *m);
@@ -204,12 +206,13 @@ message_shared_bytes(const struct message *m)
 static inline bool
 message_is_expired(const struct message *m, uint64_t now_ms)
 {
-    uint64_t since_ms = m->fields.received_ms + (uint64_t)1000 * m->given.renewed_secs;
+    uint64_t since_ms =
+        m->fields.received_ms + (uint64_t)1000 * m->delivery.renewed_secs;
     uint64_t keep_ms = 1000 * m->queue->settings[SETTING_RETENTION_SECS];
-    bool has_ttl = m->fields.ttl_ms != 0 && m->given.origin == 0;
+    bool has_ttl = m->fields.ttl_ms != 0 && m->delivery.source_queue == 0;
     return ((keep_ms != 0 && since_ms + keep_ms < now_ms) ||
             (has_ttl && since_ms + m->fields.ttl_ms <= now_ms)) &&
-           m->place != PLACE_DEAD;
+           m->state != MESSAGE_DEAD;
 }
 
 #endif

@@ -12,28 +12,29 @@
 #include "queue/undo_records.h"
 
 uint64_t
-message_holder(const struct message *m)
+message_consumer(const struct message *m)
 {
-    return m->place == PLACE_HELD ? m->holder->number : 0;
+    return m->state == MESSAGE_UNACKED ? m->consumer->number : 0;
 }
 
 void
 message_move(struct state *s,
              struct message *m,
-             const struct message_spot *to,
-             const struct trail_event *event)
+             const struct message_position *to,
+             const struct msg_history_event *event)
 {
-    if (s->image != NULL)
-        image_touch(s->image, m);
+    if (s->snapshot != NULL)
+        snapshot_touch(s->snapshot, m);
     if (event != NULL)
-        trail_add(s, m, event);
-    struct note *note = m->fields.durability > 0 ? journal_note(s, NOTE_MESSAGE) : NULL;
-    if (note != NULL) {
-        note->message.message = m;
-        note->message.old = message_spot(m);
-        note->message.is_gone = to->place == PLACE_NONE;
+        msg_history_add(s, m, event);
+    struct undo_record *undo =
+        m->fields.durability > 0 ? undo_log_add(s, UNDO_MESSAGE) : NULL;
+    if (undo != NULL) {
+        undo->message.message = m;
+        undo->message.old = message_position(m);
+        undo->message.is_gone = to->state == MESSAGE_NONE;
     }
-    place_message(m, to);
-    if (to->place == PLACE_NONE && note == NULL)
+    index_move_message(m, to);
+    if (to->state == MESSAGE_NONE && undo == NULL)
         message_free(s, m);
 }

@@ -6,13 +6,13 @@
 #include "queue/index.h"
 #include "queue/message_history.h"
 
-/* event: for its trail, or NULL. Into PLACE_NONE: m is gone. */
+/* event: for its trail, or NULL. Into MESSAGE_NONE: m is gone. */
 void message_move(struct state *s,
                   struct message *m,
-                  const struct message_spot *to,
-                  const struct trail_event *event);
+                  const struct message_position *to,
+                  const struct msg_history_event *event);
 
 /* The session that holds it, for its trail; 0: none. */
-uint64_t message_holder(const struct message *m);
+uint64_t message_consumer(const struct message *m);
 
 #endif

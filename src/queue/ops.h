@@ -60,34 +60,32 @@ void message_to_dlq(struct state *s,
 
 /* --- Messages that somebody had and did not finish (queue/requeue.c) --- */
 
-struct returning {
+struct requeue {
     uint64_t now_ms;
     uint64_t
         ready_ms;   /* when it may be given again; 0: after the queue's retry delay */
     uint64_t order; /* of the next one that waits in its queue; grows */
     uint64_t dead_order; /* of the next one that goes to queue_dead_target(); grows */
-    uint8_t kind;        /* enum trail_kind */
+    uint8_t kind;        /* enum msg_history_kind */
     uint32_t exhausted;  /* counts those that were given too often */
     bool is_unseen;      /* it was sent to nobody, and does not count as given */
     /* Leader: is told of each that waits now, perhaps in another queue; or NULL. */
     void (*waits_cb)(void *ctx, struct message *m);
     /* The same of the queue of each that becomes a dead letter. */
-    void (*dies_cb)(void *ctx, const struct queue *q);
+    void (*dead_letter_cb)(void *ctx, const struct queue *q);
     void *ctx;
 };
 
 /* A held or leased one: waits again, or dies because it was given too often. */
-void message_return(struct state *s, struct message *m, struct returning *how);
+void message_requeue(struct state *s, struct message *m, struct requeue *how);
 /* By the queue's settings a dead letter, here or in another queue, or gone. */
-void message_die(struct state *s,
-                 struct message *m,
-                 enum dead_reason reason,
-                 struct returning *how);
+void message_dead_letter(struct state *s,
+                         struct message *m,
+                         enum dead_reason reason,
+                         struct requeue *how);
 /* The count durable ones whose leases end first, all of which are over. */
-void queue_end_leases(struct state *s,
-                      struct queue *q,
-                      uint32_t count,
-                      struct returning *how);
+void
+queue_end_leases(struct state *s, struct queue *q, uint32_t count, struct requeue *how);
 
 /* --- Sessions --- */
 
@@ -110,9 +108,9 @@ void session_save(struct state *s, struct session *x, uint64_t now_ms);
 /* What it holds comes back, and the session is gone. Durable messages get their orders
  * first, in the order held, as on every node; those of durability 0, which only the
  * leader knows, get the ones after these. */
-void session_end(struct state *s, struct session *x, struct returning *how);
+void session_end(struct state *s, struct session *x, struct requeue *how);
 /* The same, decided by an operator. */
-void session_close(struct state *s, struct session *x, struct returning *how);
+void session_close(struct state *s, struct session *x, struct requeue *how);
 void session_received(struct state *s, struct session *x);
 
 /* Leader: takes out all messages of durability 0 (no record, no journal). Their

@@ -60,12 +60,12 @@ message_new(struct state *s)
 void
 message_free(struct state *s, struct message *m)
 {
-    assert(m->place == PLACE_NONE);
+    assert(m->state == MESSAGE_NONE);
     message_drop_blob(s, m);
-    if (m->trail != NULL)
-        blob_put(m->trail->text);
-    mem_free(m->trail);
-    m->trail = NULL;
+    if (m->history != NULL)
+        blob_put(m->history->text);
+    mem_free(m->history);
+    m->history = NULL;
     if (POOL_IS_PLAIN) {
         mem_free(m);
         return;

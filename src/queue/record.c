@@ -57,43 +57,43 @@ record_type_name(enum record_type type)
         [RECORD_DEDUPS_FORGET] = "dedups-forget",
         [RECORD_ACCESS_SET] = "access-set",
         [RECORD_ACCESS_DELETE] = "access-delete",
-        [RECORD_RUN_SET] = "run-set",
-        [RECORD_RUN_STEP] = "run-step",
-        [RECORD_TOPIC_MAKE] = "topic-make",
+        [RECORD_TASK_SET] = "run-set",
+        [RECORD_TASK_STEP] = "run-step",
+        [RECORD_TOPIC_CREATE] = "topic-make",
         [RECORD_TOPIC_TRIM] = "topic-trim",
         [RECORD_SUBSCRIPTION_SET] = "subscription-set",
         [RECORD_FEED] = "feed",
         [RECORD_EVENT] = "event",
-        [RECORD_RECEIPTS] = "receipts",
-        [RECORD_SESSION_ATTACH] = "session-attach",
+        [RECORD_LOGGED_REPLIES] = "receipts",
+        [RECORD_SESSION_REATTACH] = "session-attach",
     };
     return type < RECORD_TYPE_COUNT && names[type] != NULL ? names[type] : "unknown";
 }
 
 void
-entry_begin(struct bytes *out, uint64_t stamp_ms)
+entry_begin(struct bytes *out, uint64_t timestamp_ms)
 {
     assert(out->size == 0);
-    assert(stamp_ms < RECORD_TIME_LIMIT);
+    assert(timestamp_ms < RECORD_TIME_LIMIT);
     bytes_put_u8(out, 0);
     bytes_put_u8(out, RECORD_VERSION);
     bytes_put_u16(out, 0);
     bytes_put_u32(out, 0);
-    bytes_put_u64(out, stamp_ms);
-    assert(out->size == RECORD_HEADER_BYTES);
+    bytes_put_u64(out, timestamp_ms);
+    assert(out->size == ENTRY_HEADER_BYTES);
 }
 
 void
 entry_set_sync(struct bytes *out)
 {
-    assert(out->size >= RECORD_HEADER_BYTES);
+    assert(out->size >= ENTRY_HEADER_BYTES);
     out->data[0] = 1;
 }
 
 uint32_t
 entry_count(const struct bytes *entry)
 {
-    assert(entry->size >= RECORD_HEADER_BYTES);
+    assert(entry->size >= ENTRY_HEADER_BYTES);
     return get_u32(entry->data + 4);
 }
 
@@ -198,18 +198,18 @@ put_return(struct bytes *out, const struct record_return *back)
 }
 
 static void
-put_sweep(struct bytes *out, enum record_type type, const struct record_sweep *sweep)
+put_bulk(struct bytes *out, enum record_type type, const struct record_bulk *bulk)
 {
-    bytes_put(out, sweep->first.b, UUID_SIZE);
-    bytes_put(out, sweep->last.b, UUID_SIZE);
-    bytes_put_u32(out, sweep->count);
-    bytes_put_u8(out, sweep->places);
-    bytes_put_u8(out, sweep->reasons);
-    bytes_put_u8(out, (uint8_t)sweep->key.size);
-    bytes_put_u64(out, sweep->before_ms);
+    bytes_put(out, bulk->first.b, UUID_SIZE);
+    bytes_put(out, bulk->last.b, UUID_SIZE);
+    bytes_put_u32(out, bulk->count);
+    bytes_put_u8(out, bulk->states);
+    bytes_put_u8(out, bulk->reasons);
+    bytes_put_u8(out, (uint8_t)bulk->key.size);
+    bytes_put_u64(out, bulk->before_ms);
     if (type == RECORD_REDRIVE_SOME)
-        bytes_put_u64(out, sweep->order);
-    bytes_put_slice(out, sweep->key);
+        bytes_put_u64(out, bulk->order);
+    bytes_put_slice(out, bulk->key);
 }
 
 static void
@@ -236,7 +236,7 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
     switch (record->type) {
     case RECORD_NOOP:
     case RECORD_QUEUE_DELETE:
-    case RECORD_TOPIC_MAKE:
+    case RECORD_TOPIC_CREATE:
         break;
     case RECORD_EPOCH:
         bytes_put_u64(out, record->leader);
@@ -247,9 +247,9 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
     case RECORD_EVENT:
         events_encode(out, &record->event);
         break;
-    case RECORD_RECEIPTS:
-        bytes_put_u64(out, record->receipts.gateway);
-        bytes_put_slice(out, record->receipts.items);
+    case RECORD_LOGGED_REPLIES:
+        bytes_put_u64(out, record->logged_replies.gateway);
+        bytes_put_slice(out, record->logged_replies.items);
         break;
     case RECORD_ACCESS_SET:
         access_encode(out, &record->access);
@@ -286,7 +286,7 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
     case RECORD_SESSION_END:
     case RECORD_SESSION_RECEIVED:
     case RECORD_SESSION_CLOSE:
-    case RECORD_SESSION_ATTACH:
+    case RECORD_SESSION_REATTACH:
         put_session(out, record->type, &record->session);
         break;
     case RECORD_LINK_OPEN:
@@ -298,7 +298,7 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
         break;
     case RECORD_REDRIVE_SOME:
     case RECORD_PURGE:
-        put_sweep(out, record->type, &record->sweep);
+        put_bulk(out, record->type, &record->bulk);
         break;
     case RECORD_LEASE:
     case RECORD_EXTEND:
@@ -314,10 +314,10 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
     case RECORD_TOPIC_TRIM:
         bytes_put_u32(out, record->count);
         break;
-    case RECORD_RUN_SET:
-        run_encode(out, &record->run);
+    case RECORD_TASK_SET:
+        task_encode(out, &record->task);
         break;
-    case RECORD_RUN_STEP:
+    case RECORD_TASK_STEP:
         bytes_put(out, record->step.id.b, UUID_SIZE);
         bytes_put_slice(out, record->step.moves);
         break;
@@ -325,7 +325,7 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
         subscription_encode(out, &record->subscription);
         break;
     case RECORD_FEED:
-        bytes_put(out, record->feed.run.b, UUID_SIZE);
+        bytes_put(out, record->feed.task.b, UUID_SIZE);
         cursor_encode(out, record->feed.cursor);
         bytes_put_u64(out, record->feed.order);
         bytes_put_u32(out, record->feed.count);
@@ -368,10 +368,10 @@ static void
 put_record(struct bytes *out, const struct record *record)
 {
     size_t record_at = out->size;
-    size_t fields_at = record_at + RECORD_HEAD_BYTES;
-    uint8_t *header = bytes_extend(out, RECORD_HEAD_BYTES + sizeof record->queue);
+    size_t fields_at = record_at + RECORD_HEADER_BYTES;
+    uint8_t *header = bytes_extend(out, RECORD_HEADER_BYTES + sizeof record->queue);
     header[0] = (uint8_t)record->type;
-    put_u32(header + RECORD_HEAD_BYTES, record->queue);
+    put_u32(header + RECORD_HEADER_BYTES, record->queue);
     put_fields(out, fields_at, record);
     put_u32(out->data + record_at + 1, (uint32_t)(out->size - fields_at));
 }
@@ -404,7 +404,7 @@ void
 entry_add(struct bytes *out, const struct record *record)
 {
     size_t record_at = out->size;
-    assert(record_at >= RECORD_HEADER_BYTES);
+    assert(record_at >= ENTRY_HEADER_BYTES);
     assert(record_is_valid(record) && "followers would reject this record");
     put_record(out, record);
     assert(!decodes_always || decodes_from(out, record_at));
@@ -425,15 +425,17 @@ entry_open(struct entry_reader *r, struct slice entry)
     uint8_t version = read_u8(&in);
     uint16_t reserved = read_u16(&in);
     uint32_t count = read_u32(&in);
-    uint64_t stamp_ms = read_u64(&in);
+    uint64_t timestamp_ms = read_u64(&in);
     if (in.bad)
         return ST_CORRUPT;
     if (version != RECORD_VERSION)
         return ST_VERSION;
-    if (sync > 1 || reserved != 0 || stamp_ms >= RECORD_TIME_LIMIT)
+    if (sync > 1 || reserved != 0 || timestamp_ms >= RECORD_TIME_LIMIT)
         return ST_CORRUPT;
-    *r = (struct entry_reader){
-        .reader = in, .stamp_ms = stamp_ms, .left = count, .is_sync = sync == 1};
+    *r = (struct entry_reader){.reader = in,
+                               .timestamp_ms = timestamp_ms,
+                               .left = count,
+                               .is_sync = sync == 1};
     return ST_OK;
 }
 
@@ -576,18 +578,18 @@ get_return(struct reader *r, struct record_return *back)
 }
 
 static void
-get_sweep(struct reader *r, enum record_type type, struct record_sweep *sweep)
+get_bulk(struct reader *r, enum record_type type, struct record_bulk *bulk)
 {
-    sweep->is_redrive = type == RECORD_REDRIVE_SOME;
-    read_id(r, &sweep->first);
-    read_id(r, &sweep->last);
-    sweep->count = read_u32(r);
-    sweep->places = read_u8(r);
-    sweep->reasons = read_u8(r);
+    bulk->is_redrive = type == RECORD_REDRIVE_SOME;
+    read_id(r, &bulk->first);
+    read_id(r, &bulk->last);
+    bulk->count = read_u32(r);
+    bulk->states = read_u8(r);
+    bulk->reasons = read_u8(r);
     uint8_t key_size = read_u8(r);
-    sweep->before_ms = read_u64(r);
-    sweep->order = sweep->is_redrive ? read_u64(r) : 0;
-    sweep->key = read_slice(r, key_size);
+    bulk->before_ms = read_u64(r);
+    bulk->order = bulk->is_redrive ? read_u64(r) : 0;
+    bulk->key = read_slice(r, key_size);
 }
 
 enum status
@@ -605,7 +607,7 @@ topic_read_message(struct slice *bytes, struct record_publish *ret_publish)
     if (read_u32(&in) == 0 ||
         record_publish_get(&in, fields.data, ret_publish) != ST_OK ||
         !reader_done(&in) || !record_publish_is_valid(ret_publish) ||
-        !ret_publish->place.is_archived)
+        !ret_publish->location.is_archived)
         return ST_CORRUPT;
     *bytes = slice_of(r.at, reader_left(&r));
     return ST_OK;
@@ -614,7 +616,7 @@ topic_read_message(struct slice *bytes, struct record_publish *ret_publish)
 static void
 get_feed(struct reader *r, struct record_feed *feed)
 {
-    read_id(r, &feed->run);
+    read_id(r, &feed->task);
     feed->cursor = cursor_decode(r);
     feed->order = read_u64(r);
     feed->count = read_u32(r);
@@ -632,10 +634,10 @@ get_row(struct reader *r, uint64_t *columns, int count)
 }
 
 static void
-get_receipts(struct reader *r, struct record_receipts *receipts)
+get_logged_replies(struct reader *r, struct record_logged_replies *logged_replies)
 {
-    receipts->gateway = read_u64(r);
-    receipts->items = read_slice(r, reader_left(r));
+    logged_replies->gateway = read_u64(r);
+    logged_replies->items = read_slice(r, reader_left(r));
 }
 
 static enum status
@@ -644,7 +646,7 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
     switch (record->type) {
     case RECORD_NOOP:
     case RECORD_QUEUE_DELETE:
-    case RECORD_TOPIC_MAKE:
+    case RECORD_TOPIC_CREATE:
         return ST_OK;
     case RECORD_EPOCH:
         record->leader = read_u64(r);
@@ -655,8 +657,8 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
     case RECORD_EVENT:
         events_decode(r, &record->event);
         return ST_OK;
-    case RECORD_RECEIPTS:
-        get_receipts(r, &record->receipts);
+    case RECORD_LOGGED_REPLIES:
+        get_logged_replies(r, &record->logged_replies);
         return ST_OK;
     case RECORD_ACCESS_SET:
         access_decode(r, &record->access);
@@ -690,7 +692,7 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
     case RECORD_SESSION_END:
     case RECORD_SESSION_RECEIVED:
     case RECORD_SESSION_CLOSE:
-    case RECORD_SESSION_ATTACH:
+    case RECORD_SESSION_REATTACH:
         get_session(r, record->type, &record->session);
         return ST_OK;
     case RECORD_LINK_OPEN:
@@ -702,7 +704,7 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
         return ST_OK;
     case RECORD_REDRIVE_SOME:
     case RECORD_PURGE:
-        get_sweep(r, record->type, &record->sweep);
+        get_bulk(r, record->type, &record->bulk);
         return ST_OK;
     case RECORD_LEASE:
     case RECORD_EXTEND:
@@ -718,10 +720,10 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
     case RECORD_TOPIC_TRIM:
         record->count = read_u32(r);
         return ST_OK;
-    case RECORD_RUN_SET:
-        run_decode(r, &record->run);
+    case RECORD_TASK_SET:
+        task_decode(r, &record->task);
         return ST_OK;
-    case RECORD_RUN_STEP:
+    case RECORD_TASK_STEP:
         read_id(r, &record->step.id);
         record->step.moves = read_slice(r, reader_left(r));
         return ST_OK;
@@ -792,8 +794,8 @@ bool
 entry_next_of(struct entry_reader *r, enum record_type type, struct slice *ret_fields)
 {
     const uint8_t *at = r->reader.at;
-    for (; r->left > 0 && r->reader.end - at >= RECORD_HEAD_BYTES; r->left--) {
-        struct slice fields = slice_of(at + RECORD_HEAD_BYTES, get_u32(at + 1));
+    for (; r->left > 0 && r->reader.end - at >= RECORD_HEADER_BYTES; r->left--) {
+        struct slice fields = slice_of(at + RECORD_HEADER_BYTES, get_u32(at + 1));
         if (fields.size > (size_t)(r->reader.end - fields.data))
             break;
         if (*at == type) {
@@ -809,13 +811,14 @@ entry_next_of(struct entry_reader *r, enum record_type type, struct slice *ret_f
 }
 
 bool
-entry_next_receipts(struct entry_reader *r, struct record_receipts *ret_receipts)
+entry_next_logged_replies(struct entry_reader *r,
+                          struct record_logged_replies *ret_logged_replies)
 {
     struct slice fields;
-    if (!entry_next_of(r, RECORD_RECEIPTS, &fields))
+    if (!entry_next_of(r, RECORD_LOGGED_REPLIES, &fields))
         return false;
     struct reader in = reader_of(fields);
     (void)read_u32(&in); /* no queue */
-    get_receipts(&in, ret_receipts);
+    get_logged_replies(&in, ret_logged_replies);
     return true;
 }

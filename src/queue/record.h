@@ -22,8 +22,8 @@
 #include "queue/record_fields.h"
 
 #define RECORD_VERSION      1
-#define RECORD_HEADER_BYTES 16 /* of an entry */
-#define RECORD_HEAD_BYTES   5  /* of a record: type and size */
+#define ENTRY_HEADER_BYTES  16 /* of an entry */
+#define RECORD_HEADER_BYTES 5  /* of a record: type and size */
 /* This bit in a record's type byte means that an operator has skipped the record. */
 #define RECORD_SKIPPED      0x80
 
@@ -36,7 +36,7 @@ struct record {
         uint32_t count;          /* DEDUPS_FORGET, TOPIC_TRIM */
         struct record_access access;
         struct record_event event;
-        struct record_receipts receipts;
+        struct record_logged_replies logged_replies;
         struct record_queue_create create;
         struct record_login_set login;
         struct record_settings_set settings;
@@ -47,9 +47,9 @@ struct record {
         struct record_leases_over over;
         struct record_return back;
         struct record_reason reason;
-        struct record_sweep sweep;
-        struct queue_run run;
-        struct record_run_step step;
+        struct record_bulk bulk;
+        struct queue_task task;
+        struct record_task_step step;
         struct subscription_fields subscription;
         struct record_feed feed;
         struct record_stats_row stats;
@@ -68,7 +68,7 @@ record_has_queue(enum record_type type)
     return type != RECORD_NOOP && type != RECORD_EPOCH &&
            type != RECORD_FORMAT_VERSION && type != RECORD_ACCESS_SET &&
            type != RECORD_ACCESS_DELETE && type != RECORD_EVENT &&
-           type != RECORD_RECEIPTS;
+           type != RECORD_LOGGED_REPLIES;
 }
 
 /* Returns the type's name as holdfast-files(5) lists it, or "unknown". */
@@ -97,7 +97,7 @@ cursor_decode(struct reader *r)
 }
 
 /* Begins an entry in out (which must be empty): sync 0, count 0. */
-void entry_begin(struct bytes *out, uint64_t stamp_ms);
+void entry_begin(struct bytes *out, uint64_t timestamp_ms);
 /* Appends the record and counts it. */
 void entry_add(struct bytes *out, const struct record *record);
 void entry_set_sync(struct bytes *out);
@@ -105,7 +105,7 @@ uint32_t entry_count(const struct bytes *entry);
 
 struct entry_reader {
     struct reader reader;
-    uint64_t stamp_ms;
+    uint64_t timestamp_ms;
     uint32_t left; /* records not yet read */
     bool is_sync;
 };
@@ -121,7 +121,8 @@ bool entry_next_of(struct entry_reader *r,
                    enum record_type type,
                    struct slice *ret_fields) MUST_USE;
 /* The same for RECEIPTS, decoded. */
-bool entry_next_receipts(struct entry_reader *r,
-                         struct record_receipts *ret_receipts) MUST_USE;
+bool
+entry_next_logged_replies(struct entry_reader *r,
+                          struct record_logged_replies *ret_logged_replies) MUST_USE;
 
 #endif

@@ -27,7 +27,7 @@ is_number(uint64_t value)
 static bool
 is_bulk_count(uint32_t count)
 {
-    return count > 0 && count <= LIMIT_SWEEP_MESSAGES;
+    return count > 0 && count <= LIMIT_BULK_MESSAGES;
 }
 
 static bool
@@ -48,19 +48,20 @@ record_envelope_is_valid(struct slice envelope, const struct message_fields *fie
     if (envelope.size == 0)
         return true;
     struct envelope read = envelope_read(envelope);
-    return read.sequence > 0 && labels_are_good(&read.labels) && fields->durability > 0;
+    return read.sequence > 0 && labels_are_valid(&read.labels) &&
+           fields->durability > 0;
 }
 
 bool
 record_publish_is_valid(const struct record_publish *publish)
 {
     const struct message_fields *f = &publish->fields;
-    return message_fields_are_good(f) && is_number(publish->order) &&
+    return message_fields_are_valid(f) && is_number(publish->order) &&
            f->body_size < LIMIT_ENTRY_BYTES && f->body_size == publish->body.size &&
            f->key_size == publish->key.size &&
            f->attributes_size == publish->attributes.size &&
            publish->dedup.size <= DEDUP_BYTES &&
-           (publish->envelope.size > 0 || !publish->place.is_archived) &&
+           (publish->envelope.size > 0 || !publish->location.is_archived) &&
            record_envelope_is_valid(publish->envelope, f);
 }
 
@@ -87,23 +88,23 @@ record_event_is_valid(const struct record_event *event)
 }
 
 bool
-record_task_is_valid(const struct queue_run *task)
+record_task_is_valid(const struct queue_task *task)
 {
-    return task->kind < RUN_KINDS && task->state <= RUN_FAILED &&
-           (task->failure != 0) == (task->state == RUN_FAILED) &&
+    return task->kind < TASK_KINDS && task->state <= TASK_FAILED &&
+           (task->failure != 0) == (task->state == TASK_FAILED) &&
            is_time(task->started_ms) && is_time(task->ended_ms) &&
            is_time(task->before_ms) && task->moved <= task->total &&
            is_number(task->total) && task->reasons < 1u << DEAD_REASONS &&
            task->key_size <= sizeof task->key &&
            memchr(task->target_name, '\0', sizeof task->target_name) != NULL &&
-           (!run_is_replay(task->kind) || is_cursor(task->cursor));
+           (!task_is_replay(task->kind) || is_cursor(task->cursor));
 }
 
 bool
 record_subscription_is_valid(const struct subscription_fields *fields)
 {
     return (fields->is_behind || !fields->is_paused) && is_cursor(fields->cursor) &&
-           filter_is_good(&fields->filter);
+           filter_is_valid(&fields->filter);
 }
 
 static bool
@@ -136,14 +137,14 @@ settings_are_valid(const struct record_settings_set *set)
 }
 
 static bool
-bulk_is_valid(enum record_type type, const struct record_sweep *bulk)
+bulk_is_valid(enum record_type type, const struct record_bulk *bulk)
 {
-    bool is_dead = bulk->places == SWEEP_DEAD;
-    bool is_alive =
-        bulk->places != 0 && (bulk->places & ~(SWEEP_WAITING | SWEEP_HELD)) == 0;
+    bool is_dead = bulk->states == BULK_STATE_DEAD;
+    bool is_alive = bulk->states != 0 &&
+                    (bulk->states & ~(BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT)) == 0;
     if (!is_dead && (!is_alive || bulk->is_redrive))
         return false;
-    bool may_be_dlq = bulk->places == (SWEEP_WAITING | SWEEP_HELD);
+    bool may_be_dlq = bulk->states == (BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT);
     if (!is_dead && !may_be_dlq && (bulk->reasons != 0 || bulk->before_ms != 0))
         return false;
     return bulk->is_redrive == (type == RECORD_REDRIVE_SOME) &&
@@ -154,13 +155,13 @@ bulk_is_valid(enum record_type type, const struct record_sweep *bulk)
 }
 
 static bool
-step_is_valid(const struct record_run_step *step)
+step_is_valid(const struct record_task_step *step)
 {
     struct slice moves = step->moves;
-    if (moves.size == 0 || moves.size % RUN_MOVE_BYTES != 0 ||
-        moves.size > RUN_STEP_MESSAGES * RUN_MOVE_BYTES)
+    if (moves.size == 0 || moves.size % TASK_MOVE_BYTES != 0 ||
+        moves.size > TASK_STEP_MESSAGES * TASK_MOVE_BYTES)
         return false;
-    for (size_t at = 0; at < moves.size; at += RUN_MOVE_BYTES)
+    for (size_t at = 0; at < moves.size; at += TASK_MOVE_BYTES)
         if (!is_number(get_u64(moves.data + at + UUID_SIZE)))
             return false;
     return true;
@@ -173,7 +174,7 @@ feed_is_valid(const struct record_feed *feed)
     uint32_t count = 0;
     for (struct slice rest = feed->messages; rest.size > 0; count++)
         if (topic_read_message(&rest, &publish) != ST_OK ||
-            !record_publish_is_whole(&publish))
+            !record_publish_is_intact(&publish))
             return false;
     return (count == 0 || count == feed->count) && is_cursor(feed->cursor) &&
            feed->order < RECORD_NUMBER_LIMIT - UINT32_MAX;
@@ -205,9 +206,9 @@ fields_are_valid(const struct record *record)
     switch (record->type) {
     case RECORD_NOOP:
     case RECORD_EPOCH:
-    case RECORD_RECEIPTS:
+    case RECORD_LOGGED_REPLIES:
     case RECORD_QUEUE_DELETE:
-    case RECORD_TOPIC_MAKE:
+    case RECORD_TOPIC_CREATE:
     case RECORD_ACK:
     case RECORD_DELETE:
     case RECORD_DLQ_DELETE:
@@ -244,13 +245,13 @@ fields_are_valid(const struct record *record)
     case RECORD_SESSION_END:
     case RECORD_SESSION_RECEIVED:
     case RECORD_SESSION_CLOSE:
-    case RECORD_SESSION_ATTACH:
+    case RECORD_SESSION_REATTACH:
         return session_is_valid(record->type, &record->session);
     case RECORD_REASON:
-        return trail_is_text(record->reason.text);
+        return msg_history_is_text(record->reason.text);
     case RECORD_REDRIVE_SOME:
     case RECORD_PURGE:
-        return bulk_is_valid(record->type, &record->sweep);
+        return bulk_is_valid(record->type, &record->bulk);
     case RECORD_LEASE:
     case RECORD_EXTEND:
         return record->lease.lease != 0 && is_time(record->lease.until_ms);
@@ -262,9 +263,9 @@ fields_are_valid(const struct record *record)
     case RECORD_DEDUPS_FORGET:
     case RECORD_TOPIC_TRIM:
         return is_bulk_count(record->count);
-    case RECORD_RUN_SET:
-        return record_task_is_valid(&record->run);
-    case RECORD_RUN_STEP:
+    case RECORD_TASK_SET:
+        return record_task_is_valid(&record->task);
+    case RECORD_TASK_STEP:
         return step_is_valid(&record->step);
     case RECORD_SUBSCRIPTION_SET:
         return record_subscription_is_valid(&record->subscription);

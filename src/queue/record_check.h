@@ -16,7 +16,7 @@ bool record_is_valid(const struct record *record);
 bool record_publish_is_valid(const struct record_publish *publish);
 bool record_access_is_valid(const struct record_access *access);
 bool record_event_is_valid(const struct record_event *event);
-bool record_task_is_valid(const struct queue_run *task);
+bool record_task_is_valid(const struct queue_task *task);
 bool record_subscription_is_valid(const struct subscription_fields *fields);
 /* Returns true if a message with these fields may have this envelope, which may be empty. */
 bool record_envelope_is_valid(struct slice envelope,

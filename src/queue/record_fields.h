@@ -49,16 +49,17 @@ enum record_type {
     RECORD_DEDUPS_FORGET = 37,  /* the oldest dedupids of a queue */
     RECORD_ACCESS_SET = 40,     /* an access key, new or with other fields */
     RECORD_ACCESS_DELETE = 41,
-    RECORD_RUN_SET = 43,    /* a run starts or ends */
-    RECORD_RUN_STEP = 44,   /* it moves some messages */
-    RECORD_TOPIC_MAKE = 45, /* a queue made in this entry is a topic */
-    RECORD_TOPIC_TRIM = 46, /* its archive drops the oldest segments */
+    RECORD_TASK_SET = 43,     /* a run starts or ends */
+    RECORD_TASK_STEP = 44,    /* it moves some messages */
+    RECORD_TOPIC_CREATE = 45, /* a queue made in this entry is a topic */
+    RECORD_TOPIC_TRIM = 46,   /* its archive drops the oldest segments */
     RECORD_SUBSCRIPTION_SET =
-        47,               /* a queue made in this entry is one; or one changes */
-    RECORD_FEED = 48,     /* it gets messages from the archive */
-    RECORD_EVENT = 50,    /* a line of the audit log, or a notice */
-    RECORD_RECEIPTS = 51, /* answers, for the node of those who asked; no change */
-    RECORD_SESSION_ATTACH = 52, /* saved no longer: its connection is still there */
+        47,            /* a queue made in this entry is one; or one changes */
+    RECORD_FEED = 48,  /* it gets messages from the archive */
+    RECORD_EVENT = 50, /* a line of the audit log, or a notice */
+    RECORD_LOGGED_REPLIES =
+        51, /* answers, for the node of those who asked; no change */
+    RECORD_SESSION_REATTACH = 52, /* saved no longer: its connection is still there */
     RECORD_TYPE_COUNT
 };
 
@@ -138,7 +139,7 @@ struct record_reason {
 };
 
 /* broker/reply_log.h. */
-struct record_receipts {
+struct record_logged_replies {
     uint64_t gateway;
     struct slice items;
 };
@@ -152,11 +153,12 @@ struct record_access {
 };
 
 /* Which messages: queue/bulk.h. */
-struct record_sweep {
-    struct uuid first;  /* ids from here ... */
-    struct uuid last;   /* ... to here, both with them */
-    uint32_t count;     /* so many fit */
-    uint8_t places;     /* SWEEP_DEAD, or SWEEP_WAITING and SWEEP_HELD or one of them */
+struct record_bulk {
+    struct uuid first; /* ids from here ... */
+    struct uuid last;  /* ... to here, both with them */
+    uint32_t count;    /* so many fit */
+    uint8_t
+        states; /* BULK_STATE_DEAD, or BULK_STATE_WAITING and BULK_STATE_IN_FLIGHT or one of them */
     uint8_t reasons;    /* of dead ones: a bit for each dead_reason; 0 any */
     bool is_redrive;    /* the type is REDRIVE_SOME */
     uint64_t before_ms; /* of dead ones: died before; 0 any */
@@ -164,28 +166,28 @@ struct record_sweep {
     uint64_t order; /* REDRIVE_SOME: of the first one; the next ones follow by one */
 };
 
-enum run_kind {
-    RUN_REDRIVE, /* the queue's own dead letters, or those in NAME.dlq, wait again */
-    RUN_MOVE,    /* what waits goes to another queue */
+enum task_kind {
+    TASK_REDRIVE, /* the queue's own dead letters, or those in NAME.dlq, wait again */
+    TASK_MOVE,    /* what waits goes to another queue */
     /* Only for subscriptions: */
-    RUN_REPLAY,     /* messages come again from the archive */
-    RUN_DRY_REPLAY, /* the same are only counted */
-    RUN_KINDS
+    TASK_REPLAY,     /* messages come again from the archive */
+    TASK_DRY_REPLAY, /* the same are only counted */
+    TASK_KINDS
 };
 
-enum run_state {
-    RUN_RUNNING,
-    RUN_FINISHED,
-    RUN_CANCELLED,
-    RUN_FAILED,
+enum task_state {
+    TASK_RUNNING,
+    TASK_FINISHED,
+    TASK_CANCELLED,
+    TASK_FAILED,
 };
 
 /* A run (queue/task.h): in its record, in the state, and for whoever asks. */
-struct queue_run {
+struct queue_task {
     struct uuid id;
-    enum run_kind kind;
-    enum run_state state;
-    uint16_t failure; /* RUN_FAILED: of rpc/error.h; else 0 */
+    enum task_kind kind;
+    enum task_state state;
+    uint16_t failure; /* TASK_FAILED: of rpc/error.h; else 0 */
     uint32_t rate;    /* messages a second at most; 0: no limit */
     uint64_t started_ms;
     uint64_t ended_ms; /* 0 while it runs */
@@ -197,15 +199,15 @@ struct queue_run {
         before_ms;    /* it takes those that died, were ready or were accepted before */
     uint64_t from_ms; /* a replay: and that were accepted then or later */
     struct cursor cursor; /* a replay: how far it has come */
-    uint8_t reasons;      /* these three as in struct record_sweep */
+    uint8_t reasons;      /* these three as in struct record_bulk */
     uint8_t key_size;
     uint8_t key[LIMIT_KEY_BYTES];
-    uint32_t target; /* RUN_MOVE: a queue's number; 0: each to where it died */
+    uint32_t target; /* TASK_MOVE: a queue's number; 0: each to where it died */
     char
         target_name[LIMIT_QUEUE_NAME_BYTES + 1]; /* to be shown, also when it is gone */
 };
 
-struct record_run_step {
+struct record_task_step {
     struct uuid id;     /* of the run */
     struct slice moves; /* of each message its id and its new order */
 };
@@ -216,7 +218,7 @@ enum stats_column {
     STATS_SUBSCRIBERS,
     STATS_SAVED_SESSIONS,
     STATS_ADMINS,
-    STATS_HELD,
+    STATS_IN_FLIGHT,
     STATS_DEAD,
     STATS_DELAYED,
     STATS_DURABLE,

@@ -14,7 +14,7 @@ next_record(struct entry_reader *r)
     if (r->left == 0 || r->reader.bad)
         return slice_of(NULL, 0);
     r->left--;
-    return slice_of(start, RECORD_HEAD_BYTES + (size_t)size);
+    return slice_of(start, RECORD_HEADER_BYTES + (size_t)size);
 }
 
 struct slice
@@ -56,13 +56,13 @@ entry_skip_record(struct blob *entry, uint32_t position)
 }
 
 bool
-entry_skip_all(struct blob *entry, uint64_t stamp_ms)
+entry_skip_all(struct blob *entry, uint64_t timestamp_ms)
 {
-    const size_t headers_bytes = RECORD_HEADER_BYTES + RECORD_HEAD_BYTES;
+    const size_t headers_bytes = ENTRY_HEADER_BYTES + RECORD_HEADER_BYTES;
     struct bytes headers = {0};
     if (entry->size < headers_bytes)
         return false;
-    entry_begin(&headers, stamp_ms);
+    entry_begin(&headers, timestamp_ms);
     put_u32(headers.data + 4, 1); /* the number of records */
     bytes_put_u8(&headers, RECORD_SKIPPED | RECORD_NOOP);
     bytes_put_u32(&headers, (uint32_t)(entry->size - headers_bytes));

@@ -19,8 +19,8 @@ bool entry_has_skipped(struct slice entry);
  * no such record or it is already skipped. */
 bool entry_skip_record(struct blob *entry, uint32_t position) MUST_USE;
 /* Turns an entry whose header or record sizes are wrong into a valid entry of the same size
- * that has the timestamp stamp_ms and one skipped record. Returns false, and changes
+ * that has the timestamp timestamp_ms and one skipped record. Returns false, and changes
  * nothing, if the entry is too short for that. */
-bool entry_skip_all(struct blob *entry, uint64_t stamp_ms) MUST_USE;
+bool entry_skip_all(struct blob *entry, uint64_t timestamp_ms) MUST_USE;
 
 #endif

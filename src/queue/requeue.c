@@ -26,14 +26,14 @@
 static uint32_t
 own_deliveries(const struct message *m)
 {
-    return m->deliveries - m->given.deliveries_before;
+    return m->deliveries - m->delivery.deliveries_before;
 }
 
 static bool
 is_exhausted(const struct message *m)
 {
-    uint64_t most = m->queue->settings[SETTING_MAX_DELIVERIES];
-    return most > 0 && own_deliveries(m) >= most;
+    uint64_t max = m->queue->settings[SETTING_MAX_DELIVERIES];
+    return max > 0 && own_deliveries(m) >= max;
 }
 
 /* Doubles with each time that it was given. */
@@ -41,128 +41,130 @@ static uint64_t
 retry_delay_ms(const struct message *m)
 {
     uint64_t secs = m->queue->settings[SETTING_RETRY_DELAY_SECS];
-    uint64_t most = m->queue->settings[SETTING_RETRY_DELAY_MAX_SECS];
-    if (most > LIMIT_LATER_SECS)
-        most = LIMIT_LATER_SECS;
+    uint64_t max = m->queue->settings[SETTING_RETRY_DELAY_MAX_SECS];
+    if (max > LIMIT_RETRY_DELAY_SECS)
+        max = LIMIT_RETRY_DELAY_SECS;
     if (secs == 0)
         return 0;
-    for (uint32_t times = 1; times < own_deliveries(m) && secs < most; times++)
+    for (uint32_t times = 1; times < own_deliveries(m) && secs < max; times++)
         secs *= 2; /* bound: twenty times */
-    return 1000 * (secs < most ? secs : most);
+    return 1000 * (secs < max ? secs : max);
 }
 
 static void
-waits(const struct returning *how, struct message *m)
+waits(const struct requeue *how, struct message *m)
 {
     if (how->waits_cb != NULL)
         how->waits_cb(how->ctx, m);
 }
 
 void
-message_return(struct state *s, struct message *m, struct returning *how)
+message_requeue(struct state *s, struct message *m, struct requeue *how)
 {
-    assert(m->place == PLACE_HELD || m->place == PLACE_LEASED);
+    assert(m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED);
     if (!how->is_unseen && is_exhausted(m)) {
         how->exhausted++;
-        message_die(s, m, DEAD_ATTEMPTS, how);
+        message_dead_letter(s, m, DEAD_ATTEMPTS, how);
         return;
     }
     uint64_t ready_ms = how->ready_ms;
     if (ready_ms == 0)
         ready_ms = how->now_ms + (how->is_unseen ? 0 : retry_delay_ms(m));
     uint64_t order = keys_keep_order(m->queue) ? m->order : how->order++;
-    struct message_spot spot = message_waits_at(m, order, ready_ms);
-    spot.deliveries -= how->is_unseen;
-    struct trail_event event = {how->now_ms, message_holder(m), how->kind};
-    message_move(s, m, &spot, &event);
+    struct message_position position = message_waits_at(m, order, ready_ms);
+    position.deliveries -= how->is_unseen;
+    struct msg_history_event event = {how->now_ms, message_consumer(m), how->kind};
+    message_move(s, m, &position, &event);
     waits(how, m);
 }
 
 void
-message_die(struct state *s,
-            struct message *m,
-            enum dead_reason reason,
-            struct returning *how)
+message_dead_letter(struct state *s,
+                    struct message *m,
+                    enum dead_reason reason,
+                    struct requeue *how)
 {
     const struct queue *q = m->queue;
     struct queue *to = queue_dead_target(s, q);
     enum setting_id fate =
         reason == DEAD_ATTEMPTS ? SETTING_ON_EXHAUSTED : SETTING_ON_REJECT;
-    bool is_discarded = reason != DEAD_MOVED && q->settings[fate] == FATE_DISCARDED;
+    bool is_discarded = reason != DEAD_MOVED && q->settings[fate] == POLICY_DISCARD;
     /* Only a topic's message can be there already: replayed, and dead for the second time;
      * or as the copy of another subscription, beside which this one has no place. */
     const struct message *copy = to == NULL ? NULL : queue_message(to, &m->id);
-    bool is_dead_already = copy != NULL && copy->given.origin == q->number;
+    bool is_dead_already = copy != NULL && copy->delivery.source_queue == q->number;
     if (m->fields.durability == 0 || is_dead_already ||
         (is_discarded && !m->is_damaged)) {
         message_remove(s, m);
         return;
     }
-    events_count_death(s, m->queue);
-    if (how->dies_cb != NULL)
-        how->dies_cb(how->ctx, q);
+    events_count_dead_letter(s, m->queue);
+    if (how->dead_letter_cb != NULL)
+        how->dead_letter_cb(how->ctx, q);
     if (to == NULL || copy != NULL || m->is_damaged) {
         message_to_dlq(s, m, reason, how->now_ms);
         return;
     }
-    struct message_spot spot = message_waits_at(m, how->dead_order++, how->now_ms);
-    spot_void_handle(&spot);
-    spot.queue = to;
-    spot.given.origin = q->number;
-    spot.given.deliveries_before = m->deliveries;
+    struct message_position position =
+        message_waits_at(m, how->dead_order++, how->now_ms);
+    position_void_handle(&position);
+    position.queue = to;
+    position.given.source_queue = q->number;
+    position.given.deliveries_before = m->deliveries;
     if (q->subscription != NULL) /* others keep their time, as in SQS */
-        spot_renew(&spot, &m->fields, how->now_ms);
-    struct trail_event event = {how->now_ms, message_holder(m), trail_of_death(reason)};
-    message_move(s, m, &spot, &event);
+        position_renew(&position, &m->fields, how->now_ms);
+    struct msg_history_event event = {how->now_ms, message_consumer(m),
+                                      msg_history_kind_of_reason(reason)};
+    message_move(s, m, &position, &event);
     waits(how, m);
 }
 
 /* Durable ones first, in the order held: their orders must not depend on messages that
  * only the leader has. */
 static void
-return_held(struct state *s, struct session *x, bool is_durable, struct returning *how)
+return_unacked(struct state *s, struct session *x, bool is_durable, struct requeue *how)
 {
-    LIST_FOREACH_SAFE (node, &x->held) {
-        struct message *m = CONTAINER_OF(node, struct message, in_held);
+    LIST_FOREACH_SAFE (node, &x->unacked) {
+        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
         if ((m->fields.durability > 0) == is_durable)
-            message_return(s, m, how);
+            message_requeue(s, m, how);
     }
 }
 
 static void
-end_as(struct state *s, struct session *x, enum trail_kind kind, struct returning *how)
+end_as(struct state *s,
+       struct session *x,
+       enum msg_history_kind kind,
+       struct requeue *how)
 {
     how->kind = (uint8_t)kind;
-    return_held(s, x, true, how);
-    return_held(s, x, false, how);
-    unplace_session(x);
-    struct note *note = journal_note(s, NOTE_SESSION_GONE);
-    if (note != NULL)
-        note->session.session = x;
+    return_unacked(s, x, true, how);
+    return_unacked(s, x, false, how);
+    index_remove_session(x);
+    struct undo_record *undo = undo_log_add(s, UNDO_SESSION_GONE);
+    if (undo != NULL)
+        undo->session.session = x;
     else
         mem_free(x);
 }
 
 void
-session_end(struct state *s, struct session *x, struct returning *how)
+session_end(struct state *s, struct session *x, struct requeue *how)
 {
-    enum trail_kind kind = x->is_saved ? TRAIL_EXPIRED : TRAIL_ENDED;
-    end_as(s, x, x->is_link ? TRAIL_DETACHED : kind, how);
+    enum msg_history_kind kind = x->is_saved ? MSG_HISTORY_EXPIRED : MSG_HISTORY_ENDED;
+    end_as(s, x, x->is_link ? MSG_HISTORY_DETACHED : kind, how);
 }
 
 void
-session_close(struct state *s, struct session *x, struct returning *how)
+session_close(struct state *s, struct session *x, struct requeue *how)
 {
-    end_as(s, x, TRAIL_CLOSED, how);
+    end_as(s, x, MSG_HISTORY_CLOSED, how);
 }
 
 void
-queue_end_leases(struct state *s,
-                 struct queue *q,
-                 uint32_t count,
-                 struct returning *how)
+queue_end_leases(struct state *s, struct queue *q, uint32_t count, struct requeue *how)
 {
-    how->kind = TRAIL_OVERDUE;
+    how->kind = MSG_HISTORY_OVERDUE;
     struct message *next = leased_first(q);
     while (count > 0) {
         struct message *m = next;
@@ -171,7 +173,7 @@ queue_end_leases(struct state *s,
         next = leased_next(m);
         if (m->fields.durability == 0)
             continue;
-        message_return(s, m, how);
+        message_requeue(s, m, how);
         count--;
     }
 }

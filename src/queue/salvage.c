@@ -27,7 +27,7 @@ entry_has_damaged_bodies(struct slice entry, uint32_t crc)
         sum = crc32c(sum, done, (size_t)(body.data - done));
         sum = crc32c_join(sum, record.publish.fields.body_crc, body.size);
         done = slice_end(body);
-        has_damaged = has_damaged || !record_publish_is_whole(&record.publish);
+        has_damaged = has_damaged || !record_publish_is_intact(&record.publish);
     }
     sum = crc32c(sum, done, (size_t)(slice_end(entry) - done));
     return status == ST_NOTFOUND && has_damaged && sum == crc;

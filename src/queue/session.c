@@ -34,25 +34,25 @@ session_open(struct state *s,
     x->number = fields->session;
     x->capacity = fields->capacity;
     x->is_link = is_link;
-    x->next_held = 1;
-    list_init(&x->held);
-    struct note *note = journal_note(s, NOTE_SESSION_NEW);
-    if (note != NULL) {
-        note->session_new.session = x;
-        note->session_new.old_next = q->next_session;
+    x->next_unacked = 1;
+    list_init(&x->unacked);
+    struct undo_record *undo = undo_log_add(s, UNDO_SESSION_NEW);
+    if (undo != NULL) {
+        undo->session_new.session = x;
+        undo->session_new.old_next = q->next_session;
     }
     q->next_session = x->number + 1;
-    place_session(x);
+    index_add_session(x);
     return x;
 }
 
 static void
 change(struct state *s, struct session *x, const struct session_fields *fields)
 {
-    struct note *note = journal_note(s, NOTE_SESSION);
-    if (note != NULL) {
-        note->session.session = x;
-        note->session.old = session_fields(x);
+    struct undo_record *undo = undo_log_add(s, UNDO_SESSION);
+    if (undo != NULL) {
+        undo->session.session = x;
+        undo->session.old = session_fields(x);
     }
     session_set_fields(x, fields);
 }

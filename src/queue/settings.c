@@ -18,15 +18,15 @@
 #define MIB ((uint64_t)1 << 20)
 #define GIB ((uint64_t)1 << 30)
 
-#define MEMORY_LEAST_BYTES (64 * MIB)
-#define MEMORY_MOST_BYTES  ((uint64_t)1 << 46)
-#define MESSAGE_TYPICAL    KIB
-#define TASK_MEMORY_BYTES  (64 * KIB)
-#define TASKS_LEAST        1000
-#define TASKS_MOST         100000
-#define TASKS_DEV          100
-#define DAY_SECS           86400u
-#define YEAR_SECS          (366 * DAY_SECS)
+#define MEMORY_MIN_BYTES  (64 * MIB)
+#define MEMORY_MAX_BYTES  ((uint64_t)1 << 46)
+#define MESSAGE_TYPICAL   KIB
+#define TASK_MEMORY_BYTES (64 * KIB)
+#define TASKS_MIN         1000
+#define TASKS_MAX         100000
+#define TASKS_DEV         100
+#define DAY_SECS          86400u
+#define YEAR_SECS         (366 * DAY_SECS)
 
 static const struct setting_info table[SETTING_COUNT] = {
     [SETTING_MAX_WS_MSG_LEN] = {"max-ws-msg-len", true, 1024, MIB, 65536, 65536},
@@ -42,26 +42,27 @@ static const struct setting_info table[SETTING_COUNT] = {
     [SETTING_USAGE_FREQUENCY_SECS] = {"usage-frequency-secs", true, 1800, 86400, 1800,
                                       1800},
     [SETTING_USAGE_RETENTION_YRS] = {"usage-retention-period-yrs", true, 1, 20, 5, 5},
-    [SETTING_MAX_TASKS] = {"max-tasks", false, 1, TASKS_MOST, 0, TASKS_DEV},
+    [SETTING_MAX_TASKS] = {"max-tasks", false, 1, TASKS_MAX, 0, TASKS_DEV},
     [SETTING_MAX_MESSAGES] = {"max-messages", false, 1, LIMIT_MESSAGES, 0, 0},
     [SETTING_MAX_MESSAGES_MEMORY] = {"max-messages-memory", false, MIB,
-                                     MEMORY_MOST_BYTES, 0, 0},
+                                     MEMORY_MAX_BYTES, 0, 0},
     [SETTING_MAX_WRITE_QUEUE_BYTES] = {"max-write-queue-bytes", false, 64 * KIB, GIB,
                                        4 * MIB, MIB},
     [SETTING_MESSAGE_TIMEOUT_SECS] = {"message-timeout-secs", false, 1, 3600, 30, 30},
     [SETTING_LOG_LEVEL] = {"log-level", false, LOG_ERROR, LOG_DEBUG, LOG_INFO,
                            LOG_INFO},
     [SETTING_MAX_DELIVERIES] = {"max-deliveries", false, 0, 1000000, 0, 0},
-    [SETTING_ON_EXHAUSTED] = {"on-exhausted", false, FATE_DEAD, FATE_DISCARDED,
-                              FATE_DEAD, FATE_DEAD},
-    [SETTING_ON_REJECT] = {"on-reject", false, FATE_DEAD, FATE_DISCARDED, FATE_DEAD,
-                           FATE_DEAD},
-    [SETTING_DEAD_LETTERS_TO] = {"dead-letter-queue", false, 0, UINT32_MAX, 0, 0},
-    [SETTING_RETRY_DELAY_SECS] = {"retry-delay-secs", false, 0, LIMIT_LATER_SECS, 0, 0},
+    [SETTING_ON_EXHAUSTED] = {"on-exhausted", false, POLICY_DEAD_LETTER, POLICY_DISCARD,
+                              POLICY_DEAD_LETTER, POLICY_DEAD_LETTER},
+    [SETTING_ON_REJECT] = {"on-reject", false, POLICY_DEAD_LETTER, POLICY_DISCARD,
+                           POLICY_DEAD_LETTER, POLICY_DEAD_LETTER},
+    [SETTING_DEAD_LETTER_QUEUE] = {"dead-letter-queue", false, 0, UINT32_MAX, 0, 0},
+    [SETTING_RETRY_DELAY_SECS] = {"retry-delay-secs", false, 0, LIMIT_RETRY_DELAY_SECS,
+                                  0, 0},
     [SETTING_RETRY_DELAY_MAX_SECS] = {"retry-delay-max-secs", false, 1,
-                                      LIMIT_LATER_SECS, 3600, 3600},
+                                      LIMIT_RETRY_DELAY_SECS, 3600, 3600},
     [SETTING_LEASE_SECS] = {"lease-secs", false, 0, LIMIT_LEASE_SECS, 30, 30},
-    [SETTING_DELAY_SECS] = {"delay-secs", false, 0, LIMIT_LATER_SECS, 0, 0},
+    [SETTING_DELAY_SECS] = {"delay-secs", false, 0, LIMIT_RETRY_DELAY_SECS, 0, 0},
     [SETTING_WAIT_SECS] = {"wait-secs", false, 0, LIMIT_WAIT_SECS, 0, 0},
     [SETTING_MAX_MESSAGE_BYTES] = {"max-message-bytes", false, 1, MIB, MIB, MIB},
     [SETTING_DEFAULT_DURABILITY] = {"default-durability", false, 0, 2, 2, 2},
@@ -79,8 +80,8 @@ static const struct setting_info table[SETTING_COUNT] = {
                                    1024 * GIB, 1024 * GIB},
     [SETTING_MAX_REPLAYS_PER_DAY] = {"max-replays-per-day", false, 0, 1000000, 0, 0},
     [SETTING_MAX_REDRIVES_PER_DAY] = {"max-redrives-per-day", false, 0, 1000000, 0, 0},
-    [SETTING_NOTICE_SECS] = {"notification-interval-secs", false, 1, DAY_SECS, 300,
-                             300},
+    [SETTING_NOTIFICATION_INTERVAL_SECS] = {"notification-interval-secs", false, 1,
+                                            DAY_SECS, 300, 300},
 };
 
 const struct setting_info *
@@ -95,10 +96,10 @@ setting_info(enum setting_id id)
 uint64_t
 setting_hard_max(enum setting_id id)
 {
-    uint64_t max = setting_info(id)->most;
+    uint64_t max = setting_info(id)->max;
     if (id == SETTING_MAX_WS_MSG_LEN)
         return LIMIT_ENTRY_BYTES;
-    if (id == SETTING_LOG_LEVEL || id >= SETTING_MANUAL_COUNT)
+    if (id == SETTING_LOG_LEVEL || id >= SETTING_BASE_COUNT)
         return max;
     return max > UINT32_MAX ? max : UINT32_MAX;
 }
@@ -113,8 +114,8 @@ setting_find(struct slice name)
 }
 
 /* From 0 on. */
-#define WORDS_MOST 4
-static const char *const words[SETTING_COUNT][WORDS_MOST] = {
+#define WORDS_MAX 4
+static const char *const words[SETTING_COUNT][WORDS_MAX] = {
     [SETTING_LOG_LEVEL] = {"error", "warn", "info", "debug"},
     [SETTING_ON_EXHAUSTED] = {"dead", "discard"},
     [SETTING_ON_REJECT] = {"dead", "discard"},
@@ -123,9 +124,9 @@ static const char *const words[SETTING_COUNT][WORDS_MOST] = {
 };
 
 struct slice
-setting_word(enum setting_id id, uint64_t value)
+setting_value_name(enum setting_id id, uint64_t value)
 {
-    const char *word = value < WORDS_MOST ? words[id][value] : NULL;
+    const char *word = value < WORDS_MAX ? words[id][value] : NULL;
     return word == NULL ? slice_of(NULL, 0) : slice_from_text(word);
 }
 
@@ -151,10 +152,10 @@ setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value)
         if (!parse_number(text, &value))
             return ST_INVALID;
     } else {
-        while (value < WORDS_MOST && !slice_equal(text, setting_word(id, value)))
+        while (value < WORDS_MAX && !slice_equal(text, setting_value_name(id, value)))
             value++;
     }
-    if (value < table[id].least || value > table[id].most)
+    if (value < table[id].min || value > table[id].max)
         return ST_RANGE;
     *ret_value = value;
     return ST_OK;
@@ -166,23 +167,23 @@ setting_describe(enum setting_id id, char ret_text[SETTING_RANGE_BYTES])
     size_t size = 0;
     if (words[id][0] == NULL) {
         (void)snprintf(ret_text, SETTING_RANGE_BYTES,
-                       "no whole number from %" PRIu64 " to %" PRIu64, table[id].least,
-                       table[id].most);
+                       "no whole number from %" PRIu64 " to %" PRIu64, table[id].min,
+                       table[id].max);
         return;
     }
-    for (uint64_t i = 0; i <= table[id].most; i++) {
-        const char *before = i == 0 ? "none of " : i == table[id].most ? " and " : ", ";
+    for (uint64_t i = 0; i <= table[id].max; i++) {
+        const char *before = i == 0 ? "none of " : i == table[id].max ? " and " : ", ";
         size += (size_t)snprintf(ret_text + size, SETTING_RANGE_BYTES - size, "%s%s",
                                  before, words[id][i]);
     }
 }
 
 static uint64_t
-clamp(uint64_t value, uint64_t least, uint64_t most)
+clamp(uint64_t value, uint64_t min, uint64_t max)
 {
-    if (value < least)
-        return least;
-    return value > most ? most : value;
+    if (value < min)
+        return min;
+    return value > max ? max : value;
 }
 
 void
@@ -192,13 +193,13 @@ settings_defaults(enum queue_tier tier, uint64_t memory_bytes, uint64_t *ret_val
         ret_values[id] = tier == TIER_DEV ? table[id].dev : table[id].standard;
 
     uint64_t messages_bytes =
-        clamp(memory_bytes / 4, MEMORY_LEAST_BYTES, MEMORY_MOST_BYTES);
+        clamp(memory_bytes / 4, MEMORY_MIN_BYTES, MEMORY_MAX_BYTES);
     ret_values[SETTING_MAX_MESSAGES_MEMORY] = messages_bytes;
     ret_values[SETTING_MAX_MESSAGES] =
         clamp(messages_bytes / MESSAGE_TYPICAL, 1, LIMIT_MESSAGES);
     if (tier != TIER_DEV)
         ret_values[SETTING_MAX_TASKS] =
-            clamp(memory_bytes / TASK_MEMORY_BYTES, TASKS_LEAST, TASKS_MOST);
+            clamp(memory_bytes / TASK_MEMORY_BYTES, TASKS_MIN, TASKS_MAX);
 }
 
 _Static_assert(SETTING_COUNT < 64, "a set of settings is 64 bits");

@@ -25,11 +25,11 @@ enum setting_id {
     SETTING_MESSAGE_TIMEOUT_SECS,
     SETTING_LOG_LEVEL,
     /* The base protocol defines the settings above, and getcfg shows only those. */
-    SETTING_MANUAL_COUNT,
-    SETTING_MAX_DELIVERIES = SETTING_MANUAL_COUNT, /* 0: any number */
-    SETTING_ON_EXHAUSTED,                          /* enum dead_fate */
-    SETTING_ON_REJECT,                             /* the same */
-    SETTING_DEAD_LETTERS_TO,                       /* number of a queue; 0: they stay */
+    SETTING_BASE_COUNT,
+    SETTING_MAX_DELIVERIES = SETTING_BASE_COUNT, /* 0: any number */
+    SETTING_ON_EXHAUSTED,                        /* enum dead_letter_policy */
+    SETTING_ON_REJECT,                           /* the same */
+    SETTING_DEAD_LETTER_QUEUE,                   /* number of a queue; 0: they stay */
     SETTING_RETRY_DELAY_SECS, /* of the first return; it doubles with each */
     SETTING_RETRY_DELAY_MAX_SECS,
     SETTING_LEASE_SECS,
@@ -46,16 +46,16 @@ enum setting_id {
     SETTING_DELETE_UNUSED_SECS, /* empty and without clients for so long; 0: it stays */
     SETTING_ARCHIVE_DAYS,       /* of a topic */
     SETTING_ARCHIVE_MAX_BYTES,  /* the same; 0: it has no archive */
-    SETTING_MAX_REPLAYS_PER_DAY,  /* of a subscription; 0: any number */
-    SETTING_MAX_REDRIVES_PER_DAY, /* the same */
-    SETTING_NOTICE_SECS,          /* between two notices that dead letters have grown */
+    SETTING_MAX_REPLAYS_PER_DAY,        /* of a subscription; 0: any number */
+    SETTING_MAX_REDRIVES_PER_DAY,       /* the same */
+    SETTING_NOTIFICATION_INTERVAL_SECS, /* between two notices that dead letters have grown */
     SETTING_COUNT
 };
 
 /* What becomes of a message that is rejected, or was given as often as it may be. */
-enum dead_fate {
-    FATE_DEAD,
-    FATE_DISCARDED,
+enum dead_letter_policy {
+    POLICY_DEAD_LETTER,
+    POLICY_DISCARD,
 };
 
 /* What the keys of a queue's messages mean. */
@@ -75,8 +75,8 @@ struct setting_info {
     const char *name; /* as in getcfg and setcfg */
     bool is_writable;
     uint64_t
-        least; /* the range for setcfg; for read-only ones the range for start values */
-    uint64_t most;
+        min; /* the range for setcfg; for read-only ones the range for start values */
+    uint64_t max;
     /* Default of each tier; 0 where memory decides. That of a setting which older queues
      * do not name is theirs, too, and must stay as it is. */
     uint64_t standard;
@@ -86,7 +86,7 @@ struct setting_info {
 const struct setting_info *setting_info(enum setting_id id);
 /* One of a few words rather than a number (key-mode=ordered): the word of a value; empty
  * for all others. */
-struct slice setting_word(enum setting_id id, uint64_t value);
+struct slice setting_value_name(enum setting_id id, uint64_t value);
 /* Such a word, or a number in the setting's range. */
 enum status
 setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value) MUST_USE;

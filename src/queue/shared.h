@@ -11,20 +11,21 @@
 
 #include <string.h>
 
-struct share {
-    uint32_t holders;     /* messages, also those that only the journal has */
-    uint32_t image_mark;  /* the last image that has the blob, */
-    uint32_t image_queue; /* with the message of this queue */
+struct shared_body {
+    uint32_t consumers;           /* messages, also those that only the journal has */
+    uint32_t snapshot_generation; /* the last image that has the blob, */
+    uint32_t snapshot_queue;      /* with the message of this queue */
 };
 
 static inline size_t
 share_offset(size_t blob_size)
 {
-    return (blob_size + _Alignof(struct share) - 1) & ~(_Alignof(struct share) - 1);
+    return (blob_size + _Alignof(struct shared_body) - 1) &
+           ~(_Alignof(struct shared_body) - 1);
 }
 
 /* NULL: its blob is its own. */
-static inline struct share *
+static inline struct shared_body *
 share_of(const struct message *m)
 {
     return m->fields.envelope_size == 0
@@ -40,7 +41,7 @@ message_blob_new(const struct record_publish *p, bool may_fail)
     const struct slice parts[] = {p->body, p->key, p->attributes, p->envelope};
     size_t size = p->body.size + p->key.size + p->attributes.size + p->envelope.size;
     size_t room =
-        p->envelope.size == 0 ? size : share_offset(size) + sizeof(struct share);
+        p->envelope.size == 0 ? size : share_offset(size) + sizeof(struct shared_body);
     struct blob *blob = may_fail ? blob_try_new(room) : blob_new(room);
     if (blob == NULL)
         return NULL;
@@ -59,14 +60,14 @@ static inline void
 message_hold_blob(struct state *s, struct message *m, struct blob *blob)
 {
     m->body = blob;
-    if (m->fields.envelope_size > 0 && share_of(m)->holders++ == 0)
+    if (m->fields.envelope_size > 0 && share_of(m)->consumers++ == 0)
         s->shared_bytes += blob->size;
 }
 
 static inline void
 message_drop_blob(struct state *s, struct message *m)
 {
-    if (m->fields.envelope_size > 0 && m->body != NULL && --share_of(m)->holders == 0)
+    if (m->fields.envelope_size > 0 && m->body != NULL && --share_of(m)->consumers == 0)
         s->shared_bytes -= m->body->size;
     blob_put(m->body);
     m->body = NULL;

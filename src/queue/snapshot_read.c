@@ -33,46 +33,48 @@
 /* Loading a message. What is read may be anything: nothing here asserts on it. */
 
 static bool
-held_is_free(const struct session *x, const struct message_spot *spot)
+unacked_is_free(const struct session *x, const struct message_position *position)
 {
-    if (spot->since == 0 || spot->since >= x->next_held ||
-        x->held_count >= LIMIT_CAPACITY)
+    if (position->since == 0 || position->since >= x->next_unacked ||
+        x->unacked_count >= LIMIT_CAPACITY)
         return false;
-    const struct list_node *node = held_last_until(x, spot->since);
-    return node == &x->held.head ||
-           CONTAINER_OF(node, struct message, in_held)->held_order < spot->since;
+    const struct list_node *node = unacked_last_until(x, position->since);
+    return node == &x->unacked.head ||
+           CONTAINER_OF(node, struct message, in_unacked)->unacked_order <
+               position->since;
 }
 
 /* Completes the spot. */
 static bool
-spot_is_good(const struct queue *q,
-             const struct message *m,
-             uint8_t place,
-             uint64_t holder,
-             struct message_spot *spot)
+position_is_valid(const struct queue *q,
+                  const struct message *m,
+                  uint8_t place,
+                  uint64_t consumer,
+                  struct message_position *position)
 {
-    spot->place = (enum place)place;
-    if (spot->order >= q->next_order)
+    position->state = (enum message_state)place;
+    if (position->order >= q->next_order)
         return false;
-    if (spot->place != PLACE_HELD && holder != 0)
+    if (position->state != MESSAGE_UNACKED && consumer != 0)
         return false;
-    if (spot->place != PLACE_DEAD && spot->dead_reason != 0)
+    if (position->state != MESSAGE_DEAD && position->dead_reason != 0)
         return false;
-    if (spot->place == PLACE_WAITING)
-        return spot->since == 0 && !waiting_is_taken(q, m);
-    if (spot->place == PLACE_HELD) {
-        spot->holder = queue_session_by_number(q, holder);
-        return spot->holder != NULL && held_is_free(spot->holder, spot);
+    if (position->state == MESSAGE_WAITING)
+        return position->since == 0 && !waiting_is_taken(q, m);
+    if (position->state == MESSAGE_UNACKED) {
+        position->consumer = queue_session_by_number(q, consumer);
+        return position->consumer != NULL &&
+               unacked_is_free(position->consumer, position);
     }
-    if (spot->place == PLACE_LEASED)
-        return spot->since < RECORD_TIME_LIMIT &&
-               !leased_is_taken(q, spot->since, spot->order);
-    return spot->since < RECORD_TIME_LIMIT && spot->dead_reason >= DEAD_NACK &&
-           spot->dead_reason < DEAD_REASONS;
+    if (position->state == MESSAGE_LEASED)
+        return position->since < RECORD_TIME_LIMIT &&
+               !leased_is_taken(q, position->since, position->order);
+    return position->since < RECORD_TIME_LIMIT && position->dead_reason >= DEAD_NACK &&
+           position->dead_reason < DEAD_REASONS;
 }
 
 static enum status
-take_blob(struct state *s, const struct image_message *in, struct message *m)
+take_blob(struct state *s, const struct snapshot_message *in, struct message *m)
 {
     const struct record_publish parts = {.body = in->body_and_key,
                                          .attributes = in->attributes,
@@ -100,35 +102,38 @@ share_blob(struct state *s, const struct queue *q, struct message *m)
 }
 
 static enum status
-image_message_load(struct state *s, struct reader *r, bool is_copy, struct message *m)
+snapshot_message_load(struct state *s,
+                      struct reader *r,
+                      bool is_copy,
+                      struct message *m)
 {
-    struct image_message in;
-    struct message_spot spot = {0};
+    struct snapshot_message in;
+    struct message_position position = {0};
     const struct queue *of_first = is_copy ? state_queue(s, read_u32(r)) : NULL;
-    enum status status = image_message_get(r, m, &spot, &in);
+    enum status status = snapshot_message_get(r, m, &position, &in);
     if (status == ST_OK)
         status = is_copy ? share_blob(s, of_first, m) : take_blob(s, &in, m);
     if (status != ST_OK)
         return status;
-    m->order = spot.order;
-    m->ready_ms = spot.ready_ms;
+    m->order = position.order;
+    m->ready_ms = position.ready_ms;
     struct queue *q = state_queue(s, in.queue);
     if (q == NULL || q->topic != NULL || !queue_id_is_free(q, &m->id) ||
-        !spot_is_good(q, m, in.place, in.holder, &spot))
+        !position_is_valid(q, m, in.state, in.consumer, &position))
         return ST_CORRUPT;
-    m->queue = spot.queue = q;
+    m->queue = position.queue = q;
     if (m->is_damaged)
         s->has_damaged = true;
-    place_message(m, &spot);
+    index_move_message(m, &position);
     return ST_OK;
 }
 
 /* The map of a queue's ids that is full becomes so many times larger at once, but no
  * larger than what is left can need. */
-#define MAP_GROWTH    16
-#define MAP_LEAST_IDS 1024
+#define MAP_GROWTH  16
+#define MAP_MIN_IDS 1024
 
-struct image_loader {
+struct snapshot_loader {
     struct state *state;
     uint64_t expected_bytes; /* of the image; 0 = not known */
     uint64_t fed_bytes;
@@ -138,28 +143,28 @@ struct image_loader {
     bool has_trailer;
     struct bytes pending; /* the beginning of a unit: the header or a frame */
     struct queue *queue;  /* the last one that was read */
-    struct image_counts counts;
+    struct snapshot_counts counts;
     uint64_t messages_digest;
     struct message *last; /* the one in the frame before, or NULL at first */
     char needs[FORMAT_VERSION_TEXT_BYTES]; /* to read what this program cannot */
 };
 
-struct image_loader *
-image_loader_new(void)
+struct snapshot_loader *
+snapshot_loader_new(void)
 {
-    struct image_loader *l = mem_calloc(1, sizeof *l);
+    struct snapshot_loader *l = mem_calloc(1, sizeof *l);
     l->state = state_new();
     return l;
 }
 
 void
-image_loader_expect(struct image_loader *l, uint64_t size_bytes)
+snapshot_loader_expect(struct snapshot_loader *l, uint64_t size_bytes)
 {
     l->expected_bytes = size_bytes;
 }
 
 void
-image_loader_free(struct image_loader *l)
+snapshot_loader_free(struct snapshot_loader *l)
 {
     if (l == NULL)
         return;
@@ -169,14 +174,14 @@ image_loader_free(struct image_loader *l)
 }
 
 static enum status
-load_header(struct image_loader *l, struct slice unit)
+load_header(struct snapshot_loader *l, struct slice unit)
 {
     struct state *s = l->state;
     struct reader r = reader_of(unit);
-    struct slice magic = read_slice(&r, IMAGE_MAGIC_BYTES);
+    struct slice magic = read_slice(&r, SNAPSHOT_MAGIC_BYTES);
     uint16_t version = read_u16(&r);
     uint16_t reserved = read_u16(&r);
-    if (r.bad || memcmp(magic.data, IMAGE_MAGIC, IMAGE_MAGIC_BYTES) != 0)
+    if (r.bad || memcmp(magic.data, SNAPSHOT_MAGIC, SNAPSHOT_MAGIC_BYTES) != 0)
         return ST_CORRUPT;
     if (version < FORMAT_VERSION_FIRST)
         return ST_CORRUPT;
@@ -187,18 +192,18 @@ load_header(struct image_loader *l, struct slice unit)
     s->format_version = version;
     s->next_queue = read_u32(&r);
     s->applied = read_u64(&r);
-    s->stamp_ms = read_u64(&r);
+    s->timestamp_ms = read_u64(&r);
     s->epoch_leader = read_u64(&r);
     s->epoch_floor_ms = read_u64(&r);
     if (!reader_done(&r) || reserved != 0 || s->next_queue == 0 ||
-        s->stamp_ms >= RECORD_TIME_LIMIT || s->epoch_floor_ms > s->stamp_ms)
+        s->timestamp_ms >= RECORD_TIME_LIMIT || s->epoch_floor_ms > s->timestamp_ms)
         return ST_CORRUPT;
     l->has_header = true;
     return ST_OK;
 }
 
 static enum status
-load_access(struct image_loader *l, struct reader *r)
+load_access(struct snapshot_loader *l, struct reader *r)
 {
     struct state *s = l->state;
     struct record_access access;
@@ -229,16 +234,16 @@ read_queue_body(struct reader *r, struct queue *q)
         return status;
     for (int i = 0; i < ROLE_COUNT; i++)
         login_secret_decode(r, &q->logins[i]);
-    bool is_good = reader_done(r) && strlen(q->name) == name_size &&
-                   q->created_ms < RECORD_TIME_LIMIT &&
-                   q->changed_ms < RECORD_TIME_LIMIT &&
-                   q->next_order <= 2 * RECORD_NUMBER_LIMIT &&
-                   q->next_session <= RECORD_NUMBER_LIMIT;
-    return is_good ? ST_OK : ST_CORRUPT;
+    bool is_valid = reader_done(r) && strlen(q->name) == name_size &&
+                    q->created_ms < RECORD_TIME_LIMIT &&
+                    q->changed_ms < RECORD_TIME_LIMIT &&
+                    q->next_order <= 2 * RECORD_NUMBER_LIMIT &&
+                    q->next_session <= RECORD_NUMBER_LIMIT;
+    return is_valid ? ST_OK : ST_CORRUPT;
 }
 
 static enum status
-load_queue(struct image_loader *l, struct reader *r)
+load_queue(struct snapshot_loader *l, struct reader *r)
 {
     struct state *s = l->state;
     uint32_t number = read_u32(r);
@@ -255,18 +260,18 @@ load_queue(struct image_loader *l, struct reader *r)
         queue_unpin(s, q);
         return status;
     }
-    place_queue(s, q);
+    index_add_queue(s, q);
     l->queue = q;
     l->counts.queues++;
     return ST_OK;
 }
 
 static bool
-session_is_good(const struct queue *q, const struct session *x, uint8_t flags)
+session_is_valid(const struct queue *q, const struct session *x, uint8_t flags)
 {
     return x->number < q->next_session && flags < 16 && x->capacity > 0 &&
            x->capacity <= LIMIT_CAPACITY && x->saved_ms < RECORD_TIME_LIMIT &&
-           x->next_held > 0 && x->next_held <= RECORD_NUMBER_LIMIT &&
+           x->next_unacked > 0 && x->next_unacked <= RECORD_NUMBER_LIMIT &&
            (x->has_prev || uuid_is_zero(&x->prev_id)) &&
            queue_session_by_number(q, x->number) == NULL &&
            queue_session(q, &x->id) == NULL &&
@@ -275,14 +280,14 @@ session_is_good(const struct queue *q, const struct session *x, uint8_t flags)
 }
 
 static enum status
-load_session(struct image_loader *l, struct reader *r)
+load_session(struct snapshot_loader *l, struct reader *r)
 {
     struct queue *q = l->queue;
     uint32_t number = read_u32(r);
     if (q == NULL || number != q->number || l->counts.messages > 0)
         return ST_CORRUPT;
     struct session *x = mem_calloc(1, sizeof *x);
-    list_init(&x->held);
+    list_init(&x->unacked);
     x->queue = q;
     x->number = read_u64(r);
     read_copy(r, x->id.b, UUID_SIZE);
@@ -294,25 +299,25 @@ load_session(struct image_loader *l, struct reader *r)
     x->is_link = (flags & 8) != 0;
     x->capacity = read_u32(r);
     x->saved_ms = read_u64(r);
-    x->next_held = read_u64(r);
-    if (!reader_done(r) || !session_is_good(q, x, flags)) {
+    x->next_unacked = read_u64(r);
+    if (!reader_done(r) || !session_is_valid(q, x, flags)) {
         mem_free(x);
         return ST_CORRUPT;
     }
-    place_session(x);
+    index_add_session(x);
     l->counts.sessions++;
     return ST_OK;
 }
 
 static enum status
-load_history(struct image_loader *l, struct reader *r)
+load_history(struct snapshot_loader *l, struct reader *r)
 {
     struct queue *q = l->queue;
     uint32_t number = read_u32(r);
     uint8_t is_usage = read_u8(r);
     if (r->bad || q == NULL || number != q->number || is_usage > 1)
         return ST_CORRUPT;
-    enum status status = history_block_decode(is_usage ? q->usage : q->stats, r);
+    enum status status = stats_history_block_decode(is_usage ? q->usage : q->stats, r);
     if (status == ST_OK && !reader_done(r))
         status = ST_CORRUPT;
     l->counts.blocks += status == ST_OK;
@@ -321,13 +326,13 @@ load_history(struct image_loader *l, struct reader *r)
 
 /* Of the message in the frame before. */
 static enum status
-load_trail(struct image_loader *l, struct reader *r)
+load_msg_history(struct snapshot_loader *l, struct reader *r)
 {
     struct message *m = l->last;
-    if (m == NULL || m->trail != NULL)
+    if (m == NULL || m->history != NULL)
         return ST_CORRUPT;
     uint64_t without = digest_message(m);
-    enum status status = trail_decode(r, m);
+    enum status status = msg_history_decode(r, m);
     if (status == ST_OK)
         l->messages_digest += digest_message(m) - without;
     return status;
@@ -335,39 +340,39 @@ load_trail(struct image_loader *l, struct reader *r)
 
 /* The same. */
 static enum status
-load_given(struct image_loader *l, struct reader *r)
+load_given(struct snapshot_loader *l, struct reader *r)
 {
     struct message *m = l->last;
-    if (m == NULL || message_was_given(m))
+    if (m == NULL || message_was_delivered(m))
         return ST_CORRUPT;
     uint64_t without = digest_message(m);
-    image_given_get(r, m);
+    snapshot_delivery_get(r, m);
     l->messages_digest += digest_message(m) - without;
-    bool is_good = reader_done(r) && message_was_given(m);
-    return is_good ? ST_OK : ST_CORRUPT;
+    bool is_valid = reader_done(r) && message_was_delivered(m);
+    return is_valid ? ST_OK : ST_CORRUPT;
 }
 
 /* Of the queue that was last. */
 static enum status
-load_kept_login(struct image_loader *l, struct reader *r)
+load_stored_login(struct snapshot_loader *l, struct reader *r)
 {
     uint8_t role = read_u8(r);
     if (l->queue == NULL || l->counts.messages > 0 || role >= ROLE_COUNT ||
-        l->queue->kept_logins[role].until_ms != 0)
+        l->queue->previous_logins[role].until_ms != 0)
         return ST_CORRUPT;
-    struct kept_login *kept = &l->queue->kept_logins[role];
-    kept->until_ms = read_u64(r);
-    login_secret_decode(r, &kept->login);
-    bool is_good =
-        reader_done(r) && kept->until_ms != 0 && kept->until_ms < RECORD_TIME_LIMIT;
-    return is_good ? ST_OK : ST_CORRUPT;
+    struct previous_login *stored = &l->queue->previous_logins[role];
+    stored->until_ms = read_u64(r);
+    login_secret_decode(r, &stored->login);
+    bool is_valid =
+        reader_done(r) && stored->until_ms != 0 && stored->until_ms < RECORD_TIME_LIMIT;
+    return is_valid ? ST_OK : ST_CORRUPT;
 }
 
 static void
-reserve_ids(struct image_loader *l, struct queue *q)
+reserve_ids(struct snapshot_loader *l, struct queue *q)
 {
     size_t count = q->by_id.count;
-    if (count < MAP_LEAST_IDS || count <= q->by_id.mask || q->by_id.old != NULL ||
+    if (count < MAP_MIN_IDS || count <= q->by_id.mask || q->by_id.old != NULL ||
         l->expected_bytes <= l->fed_bytes)
         return;
     uint64_t left = l->expected_bytes - l->fed_bytes;
@@ -377,17 +382,17 @@ reserve_ids(struct image_loader *l, struct queue *q)
 }
 
 static enum status
-load_message(struct image_loader *l, struct reader *r, bool is_copy)
+load_message(struct snapshot_loader *l, struct reader *r, bool is_copy)
 {
     struct message *m = message_new(l->state);
     size_t size = reader_left(r);
-    enum status status = image_message_load(l->state, r, is_copy, m);
+    enum status status = snapshot_message_load(l->state, r, is_copy, m);
     if (status != ST_OK) {
         message_free(l->state, m);
         return status;
     }
     l->last = m;
-    l->message_bytes += IMAGE_FRAME_HEAD_BYTES + size;
+    l->message_bytes += SNAPSHOT_FRAME_HEADER_BYTES + size;
     l->messages_digest += digest_message(m);
     l->counts.messages++;
     reserve_ids(l, m->queue);
@@ -395,9 +400,9 @@ load_message(struct image_loader *l, struct reader *r, bool is_copy)
 }
 
 static enum status
-load_trailer(struct image_loader *l, struct reader *r)
+load_trailer(struct snapshot_loader *l, struct reader *r)
 {
-    struct image_counts counts;
+    struct snapshot_counts counts;
     counts.queues = read_u64(r);
     counts.sessions = read_u64(r);
     counts.blocks = read_u64(r);
@@ -411,47 +416,47 @@ load_trailer(struct image_loader *l, struct reader *r)
 }
 
 static enum status
-load_frame(struct image_loader *l, struct slice unit)
+load_frame(struct snapshot_loader *l, struct slice unit)
 {
     uint8_t type = unit.data[0];
-    struct reader r = reader_of(slice_of(unit.data + IMAGE_FRAME_HEAD_BYTES,
-                                         unit.size - IMAGE_FRAME_HEAD_BYTES));
+    struct reader r = reader_of(slice_of(unit.data + SNAPSHOT_FRAME_HEADER_BYTES,
+                                         unit.size - SNAPSHOT_FRAME_HEADER_BYTES));
     if (l->has_trailer)
         return ST_CORRUPT;
-    switch ((enum image_frame)type) {
-    case IMAGE_QUEUE:
+    switch ((enum snapshot_frame)type) {
+    case SNAPSHOT_QUEUE:
         return load_queue(l, &r);
-    case IMAGE_SESSION:
+    case SNAPSHOT_SESSION:
         return load_session(l, &r);
-    case IMAGE_HISTORY:
+    case SNAPSHOT_HISTORY:
         return load_history(l, &r);
-    case IMAGE_MESSAGE:
-    case IMAGE_COPY:
-        return load_message(l, &r, type == IMAGE_COPY);
-    case IMAGE_TOPIC:
-        return image_topic_get(l->state, l->queue, &r);
-    case IMAGE_SEGMENT:
-        return image_segment_get(l->queue, &r);
-    case IMAGE_SUBSCRIPTION:
-        return image_subscription_get(l->state, l->queue, &r);
-    case IMAGE_TRAILER:
+    case SNAPSHOT_MESSAGE:
+    case SNAPSHOT_COPY:
+        return load_message(l, &r, type == SNAPSHOT_COPY);
+    case SNAPSHOT_TOPIC:
+        return snapshot_topic_get(l->state, l->queue, &r);
+    case SNAPSHOT_SEGMENT:
+        return snapshot_segment_get(l->queue, &r);
+    case SNAPSHOT_SUBSCRIPTION:
+        return snapshot_subscription_get(l->state, l->queue, &r);
+    case SNAPSHOT_TRAILER:
         return load_trailer(l, &r);
-    case IMAGE_TRAIL:
-        return load_trail(l, &r);
-    case IMAGE_KEPT_LOGIN:
-        return load_kept_login(l, &r);
-    case IMAGE_GIVEN:
+    case SNAPSHOT_MSG_HISTORY:
+        return load_msg_history(l, &r);
+    case SNAPSHOT_PREVIOUS_LOGIN:
+        return load_stored_login(l, &r);
+    case SNAPSHOT_DELIVERY:
         return load_given(l, &r);
-    case IMAGE_EVENT:
-        return image_event_get(l->state, &r);
-    case IMAGE_NOTICED:
-        return image_noticed_get(l->queue, &r);
-    case IMAGE_ACCESS:
+    case SNAPSHOT_EVENT:
+        return snapshot_event_get(l->state, &r);
+    case SNAPSHOT_NOTIFIED:
+        return snapshot_notified_get(l->queue, &r);
+    case SNAPSHOT_ACCESS:
         return load_access(l, &r);
-    case IMAGE_DEDUP:
-        return image_dedup_get(l->state, &r, &l->messages_digest);
-    case IMAGE_RUN:
-        return image_run_get(l->state, l->queue, &r);
+    case SNAPSHOT_DEDUP:
+        return snapshot_dedup_get(l->state, &r, &l->messages_digest);
+    case SNAPSHOT_TASK:
+        return snapshot_task_get(l->state, l->queue, &r);
     }
     return ST_CORRUPT;
 }
@@ -459,25 +464,26 @@ load_frame(struct image_loader *l, struct slice unit)
 /* How many bytes the unit that begins with have takes, as far as one can tell from it;
  * 0: no unit is that long. */
 static size_t
-unit_size(const struct image_loader *l, struct slice have)
+unit_size(const struct snapshot_loader *l, struct slice have)
 {
     if (!l->has_header)
-        return IMAGE_HEADER_BYTES;
-    if (have.size < IMAGE_FRAME_HEAD_BYTES)
-        return IMAGE_FRAME_HEAD_BYTES;
+        return SNAPSHOT_HEADER_BYTES;
+    if (have.size < SNAPSHOT_FRAME_HEADER_BYTES)
+        return SNAPSHOT_FRAME_HEADER_BYTES;
     uint32_t size = get_u32(have.data + 1);
-    return size > IMAGE_FRAME_BYTES_MAX ? 0 : IMAGE_FRAME_HEAD_BYTES + (size_t)size;
+    return size > SNAPSHOT_FRAME_BYTES_MAX ? 0
+                                           : SNAPSHOT_FRAME_HEADER_BYTES + (size_t)size;
 }
 
 static enum status
-load_unit(struct image_loader *l, struct slice unit)
+load_unit(struct snapshot_loader *l, struct slice unit)
 {
     return l->has_header ? load_frame(l, unit) : load_header(l, unit);
 }
 
 /* Takes from the piece what pending lacks, and decodes it when it is whole. */
 static enum status
-complete_pending(struct image_loader *l, struct slice *piece)
+complete_pending(struct snapshot_loader *l, struct slice *chunk)
 {
     struct slice have = slice_of(l->pending.data, l->pending.size);
     size_t size = unit_size(l, have);
@@ -485,9 +491,9 @@ complete_pending(struct image_loader *l, struct slice *piece)
         return ST_CORRUPT;
     if (have.size < size) {
         size_t lacks = size - have.size;
-        size_t part = piece->size < lacks ? piece->size : lacks;
-        bytes_put(&l->pending, piece->data, part);
-        *piece = slice_of(piece->data + part, piece->size - part);
+        size_t part = chunk->size < lacks ? chunk->size : lacks;
+        bytes_put(&l->pending, chunk->data, part);
+        *chunk = slice_of(chunk->data + part, chunk->size - part);
     }
     have = slice_of(l->pending.data, l->pending.size);
     if (have.size < size || unit_size(l, have) != size)
@@ -498,31 +504,31 @@ complete_pending(struct image_loader *l, struct slice *piece)
 }
 
 enum status
-image_loader_feed(struct image_loader *l, struct slice piece)
+snapshot_loader_feed(struct snapshot_loader *l, struct slice chunk)
 {
-    l->fed_bytes += piece.size;
-    while (l->status == ST_OK && piece.size > 0) {
-        size_t size = unit_size(l, piece);
-        if (l->pending.size > 0 || (size > piece.size && size != 0)) {
-            l->status = complete_pending(l, &piece);
+    l->fed_bytes += chunk.size;
+    while (l->status == ST_OK && chunk.size > 0) {
+        size_t size = unit_size(l, chunk);
+        if (l->pending.size > 0 || (size > chunk.size && size != 0)) {
+            l->status = complete_pending(l, &chunk);
         } else if (size == 0) {
             l->status = ST_CORRUPT;
         } else {
-            l->status = load_unit(l, slice_of(piece.data, size));
-            piece = slice_of(piece.data + size, piece.size - size);
+            l->status = load_unit(l, slice_of(chunk.data, size));
+            chunk = slice_of(chunk.data + size, chunk.size - size);
         }
     }
     return l->status;
 }
 
 const char *
-image_loader_needs(const struct image_loader *l)
+snapshot_loader_needs(const struct snapshot_loader *l)
 {
     return l->needs[0] != '\0' ? l->needs : "the image is of a newer version";
 }
 
 enum status
-image_loader_finish(struct image_loader *l, struct state **ret_state)
+snapshot_loader_finish(struct snapshot_loader *l, struct state **ret_state)
 {
     enum status status = l->status;
     if (status == ST_OK && (!l->has_trailer || l->pending.size > 0))
@@ -531,6 +537,6 @@ image_loader_finish(struct image_loader *l, struct state **ret_state)
         *ret_state = l->state;
         l->state = NULL;
     }
-    image_loader_free(l);
+    snapshot_loader_free(l);
     return status;
 }

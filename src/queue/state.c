@@ -31,14 +31,14 @@ state_free(struct state *s)
 {
     if (s == NULL)
         return;
-    assert(s->image == NULL && "the image is ended first");
-    if (s->journal != NULL && !journal_is_empty(s->journal)) {
+    assert(s->snapshot == NULL && "the image is ended first");
+    if (s->undo_log != NULL && !undo_log_is_empty(s->undo_log)) {
         state_drop_volatile(s);
-        journal_rollback(s);
+        undo_log_rollback(s);
     }
     while (!list_is_empty(&s->queues)) { /* subscriptions before their topics */
         struct queue *q = CONTAINER_OF(s->queues.head.prev, struct queue, in_state);
-        unplace_queue(s, q);
+        index_remove_queue(s, q);
         queue_unpin(s, q);
     }
     map_fini(&s->by_name);
@@ -50,9 +50,9 @@ state_free(struct state *s)
 }
 
 bool
-state_take_apart(struct state *s, uint32_t messages)
+state_free_step(struct state *s, uint32_t messages)
 {
-    assert(s->image == NULL && s->journal == NULL);
+    assert(s->snapshot == NULL && s->undo_log == NULL);
     LIST_FOREACH (node, &s->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         for (; messages > 0 && q->by_id.count > 0; messages--) {

@@ -42,8 +42,8 @@
 #include "queue/model.h"
 #include "queue/ops.h"
 
-struct journal;
-struct image;
+struct undo_log;
+struct snapshot;
 struct message_chunk;
 
 /* Messages are all of one size and come and go by the million: a free list over chunks
@@ -67,30 +67,31 @@ struct state {
     struct tree access; /* access keys: queue/access.h */
     struct message_pool pool;
     uint32_t queue_count;
-    uint64_t messages_bytes;    /* of all queues, without shared blobs */
-    uint64_t shared_bytes;      /* those, each once */
-    uint64_t dedups;            /* of all queues */
-    uint32_t format_version;    /* see queue/format_version.h */
-    uint32_t next_queue;        /* number of the next queue */
-    uint64_t directory_version; /* grows when queues, settings or logins change, also
+    uint64_t messages_bytes;      /* of all queues, without shared blobs */
+    uint64_t shared_bytes;        /* those, each once */
+    uint64_t dedups;              /* of all queues */
+    uint32_t format_version;      /* see queue/format_version.h */
+    uint32_t next_queue;          /* number of the next queue */
+    uint64_t queue_cache_version; /* grows when queues, settings or logins change, also
                                    when a change is taken back; not replicated */
-    uint64_t access_version;    /* the same for access keys */
+    uint64_t access_version;      /* the same for access keys */
     uint64_t applied;      /* log index of the last entry applied (leader: proposed) */
-    uint64_t stamp_ms;     /* stamp of that entry */
+    uint64_t timestamp_ms; /* stamp of that entry */
     uint64_t epoch_leader; /* node id of the last EPOCH, 0 = none yet */
-    uint64_t epoch_floor_ms; /* stamp of the last entry before the last EPOCH */
-    struct journal *journal; /* leader only, else NULL */
-    struct image *image;     /* being taken, else NULL */
-    struct events *events;   /* queue/events.h */
+    uint64_t epoch_floor_ms;   /* stamp of the last entry before the last EPOCH */
+    struct undo_log *undo_log; /* leader only, else NULL */
+    struct snapshot *snapshot; /* being taken, else NULL */
+    struct events *events;     /* queue/events.h */
     /* Is shown each RECEIPTS record, with the state as it is at that record; or NULL. */
-    void (*receipts_cb)(void *ctx, const struct record_receipts *receipts);
-    void *receipts_ctx;
+    void (*logged_replies_cb)(void *ctx,
+                              const struct record_logged_replies *logged_replies);
+    void *logged_replies_ctx;
     struct apply_position applying;
-    uint32_t image_mark;
-    bool has_passed_on; /* follower: it has messages of durability 0 */
-    bool is_heir;       /* and the next EPOCH is this node's own */
-    bool has_had_topic; /* also one that is gone: entries may be for an archive */
-    bool has_damaged;   /* a message with a damaged body came once: a leader looks */
+    uint32_t snapshot_generation;
+    bool has_transferred;    /* follower: it has messages of durability 0 */
+    bool is_transfer_target; /* and the next EPOCH is this node's own */
+    bool has_had_topic;      /* also one that is gone: entries may be for an archive */
+    bool has_damaged; /* a message with a damaged body came once: a leader looks */
 };
 
 struct state *state_new(void);
@@ -99,7 +100,7 @@ struct state *state_new(void);
 void state_free(struct state *s);
 /* The same in steps, of one that is not applied to any more and has no journal: at most
  * so many messages; true: that was the last step and s is gone. */
-bool state_take_apart(struct state *s, uint32_t messages) MUST_USE;
+bool state_free_step(struct state *s, uint32_t messages) MUST_USE;
 
 /* Applies all records of one entry: index is state->applied + 1 or higher (entries that
  * are not commands leave gaps). Aborts with a line on stderr when the entry cannot be
@@ -108,10 +109,10 @@ void state_apply(struct state *s, uint64_t index, struct slice entry);
 /* Returns false if an entry raised the format version above FORMAT_VERSION_CURRENT. No
  * later record is applied, and the node must stop. */
 bool state_is_readable(const struct state *s);
-/* One record, without moving applied or stamp_ms: for a leader that has no verb for it
- * (queues, logins, settings, history, EPOCH). stamp_ms is the entry's. */
+/* One record, without moving applied or timestamp_ms: for a leader that has no verb for it
+ * (queues, logins, settings, history, EPOCH). timestamp_ms is the entry's. */
 void
-state_apply_record(struct state *s, const struct record *record, uint64_t stamp_ms);
+state_apply_record(struct state *s, const struct record *record, uint64_t timestamp_ms);
 /* The next EPOCH applied is this node's own: what was passed on to it stays. */
 void state_inherit(struct state *s);
 /* The same for entries whose payload is not ours: only moves applied (an index that was

@@ -43,28 +43,28 @@ fails(const struct walk *walk, const char *format, ...)
 static bool
 fails_message(const struct walk *walk, const struct message *m, const char *what)
 {
-    static const char *const places[] = {"nowhere", "waiting", "held", "dead",
+    static const char *const states[] = {"nowhere", "waiting", "held", "dead",
                                          "leased"};
     char id[UUID_TEXT_SIZE];
     uuid_format(&m->id, id);
     return fails(walk,
                  "message %.*s (%s, order %" PRIu64 ", ready at %" PRIu64
                  ", durability %u, body %" PRIu32 ", key %u) %s",
-                 UUID_TEXT_SIZE, id, places[m->place % 5u], m->order, m->ready_ms,
+                 UUID_TEXT_SIZE, id, states[m->state % 5u], m->order, m->ready_ms,
                  m->fields.durability, m->fields.body_size, m->fields.key_size, what);
 }
 
 static const char *
-fault_of_holder(const struct queue *q, const struct message *m)
+fault_of_consumer(const struct queue *q, const struct message *m)
 {
-    if ((m->place == PLACE_HELD) != (m->holder != NULL))
+    if ((m->state == MESSAGE_UNACKED) != (m->consumer != NULL))
         return "has a holder and is not held, or the other way round";
-    if (m->place != PLACE_HELD)
+    if (m->state != MESSAGE_UNACKED)
         return NULL;
-    if (m->holder->queue != q ||
-        queue_session_by_number(q, m->holder->number) != m->holder)
+    if (m->consumer->queue != q ||
+        queue_session_by_number(q, m->consumer->number) != m->consumer)
         return "is held by a session that is not in its queue";
-    return list_is_linked(&m->in_held) ? NULL : "is in no session's list";
+    return list_is_linked(&m->in_unacked) ? NULL : "is in no session's list";
 }
 
 static const char *
@@ -72,11 +72,11 @@ fault_of_message(const struct queue *q, const struct message *m, bool is_dead)
 {
     if (m->queue != q)
         return "belongs to another queue";
-    if (m->place == PLACE_NONE || (m->place == PLACE_DEAD) != is_dead)
+    if (m->state == MESSAGE_NONE || (m->state == MESSAGE_DEAD) != is_dead)
         return is_dead ? "is among the dead ones" : "is among those that live";
     if (queue_message(q, &m->id) != m)
         return "is not what its id finds";
-    if (!message_fields_are_good(&m->fields))
+    if (!message_fields_are_valid(&m->fields))
         return "has a field that is out of its range";
     if (m->body->size != message_fields_blob_bytes(&m->fields))
         return "has a body and key of another size";
@@ -86,23 +86,23 @@ fault_of_message(const struct queue *q, const struct message *m, bool is_dead)
         return "has an order that the queue has not given yet";
     if (is_dead && m->fields.durability == 0)
         return "is not on the disks and may not be dead";
-    return fault_of_holder(q, m);
+    return fault_of_consumer(q, m);
 }
 
 static void
 count_message(struct walk *walk, const struct message *m)
 {
-    bool is_dead = m->place == PLACE_DEAD;
+    bool is_dead = m->state == MESSAGE_DEAD;
     walk->counts.messages++;
-    walk->counts.held += m->place == PLACE_HELD || m->place == PLACE_LEASED;
-    walk->counts.leased += m->place == PLACE_LEASED;
+    walk->counts.in_flight += m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED;
+    walk->counts.leased += m->state == MESSAGE_LEASED;
     walk->counts.dead += is_dead;
     walk->counts.dead_for[m->dead_reason % DEAD_REASONS] += is_dead;
     walk->counts.durable += m->fields.durability > 0;
     walk->counts.with_ttl += m->fields.ttl_ms > 0;
     walk->counts.memory_bytes += message_cost_bytes(m);
     walk->counts.shared_bytes += message_shared_bytes(m);
-    walk->waiting += m->place == PLACE_WAITING;
+    walk->waiting += m->state == MESSAGE_WAITING;
 }
 
 static bool
@@ -123,32 +123,32 @@ check_messages(struct walk *walk, const struct tree *ids, bool is_dead)
 
 /* Strictly ascending among the durable ones; those of durability 0 may share. */
 static bool
-check_held(const struct walk *walk, const struct session *x, uint64_t *held)
+check_unacked(const struct walk *walk, const struct session *x, uint64_t *unacked)
 {
     uint64_t last = 0;
     uint64_t last_durable = 0;
     uint32_t count = 0;
-    LIST_FOREACH (node, &x->held) {
-        const struct message *m = CONTAINER_OF(node, struct message, in_held);
+    LIST_FOREACH (node, &x->unacked) {
+        const struct message *m = CONTAINER_OF(node, struct message, in_unacked);
         bool is_durable = m->fields.durability > 0;
-        if (m->place != PLACE_HELD || m->holder != x)
+        if (m->state != MESSAGE_UNACKED || m->consumer != x)
             return fails_message(walk, m, "is in the list of a session without it");
-        if (m->held_order < last || m->held_order == 0 ||
-            (is_durable && m->held_order <= last_durable) ||
-            m->held_order >= x->next_held + !is_durable)
+        if (m->unacked_order < last || m->unacked_order == 0 ||
+            (is_durable && m->unacked_order <= last_durable) ||
+            m->unacked_order >= x->next_unacked + !is_durable)
             return fails(walk,
                          "session %" PRIu64 " holds a message at position %" PRIu64
                          " after one at %" PRIu64 ", and its next one is %" PRIu64,
-                         x->number, m->held_order, last, x->next_held);
-        last = m->held_order;
-        last_durable = is_durable ? m->held_order : last_durable;
+                         x->number, m->unacked_order, last, x->next_unacked);
+        last = m->unacked_order;
+        last_durable = is_durable ? m->unacked_order : last_durable;
         count++;
     }
-    *held += count;
-    return count == x->held_count ||
+    *unacked += count;
+    return count == x->unacked_count ||
            fails(walk,
                  "session %" PRIu64 " holds %" PRIu32 " messages and counts %" PRIu32,
-                 x->number, count, x->held_count);
+                 x->number, count, x->unacked_count);
 }
 
 static const char *
@@ -177,23 +177,25 @@ static bool
 check_sessions(struct walk *walk)
 {
     const struct queue *q = walk->queue;
-    uint64_t held = 0;
-    if (!tree_check(&q->line))
+    uint64_t unacked = 0;
+    if (!tree_check(&q->session_order))
         return fails(walk, "the line of sessions is damaged");
-    for (struct tree_node *n = tree_first(&q->line); n != NULL; n = tree_next(n)) {
-        const struct session *x = CONTAINER_OF(n, struct session, in_line);
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
+         n = tree_next(n)) {
+        const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
         const char *what = fault_of_session(q, x);
         if (what != NULL)
             return fails(walk, "session %" PRIu64 " of %" PRIu64 " %s", x->number,
                          q->next_session, what);
-        if (!check_held(walk, x, &held))
+        if (!check_unacked(walk, x, &unacked))
             return false;
         walk->prevs += x->has_prev && !x->is_prev_forgotten;
         walk->counts.saved_sessions += x->is_saved;
     }
-    return check_count(walk, "held messages in sessions", held,
-                       walk->counts.held - walk->counts.leased) &&
-           check_count(walk, "ids of sessions", q->by_session.count, q->line.count) &&
+    return check_count(walk, "held messages in sessions", unacked,
+                       walk->counts.in_flight - walk->counts.leased) &&
+           check_count(walk, "ids of sessions", q->by_session.count,
+                       q->session_order.count) &&
            check_count(walk, "previous ids of sessions", q->by_prev.count, walk->prevs);
 }
 
@@ -204,7 +206,7 @@ check_waiting(const struct walk *walk)
     if (!tree_check(&q->waiting))
         return fails(walk, "the waiting messages are out of order");
     for (const struct message *m = waiting_first(q); m != NULL; m = waiting_next(m))
-        if (m->place != PLACE_WAITING || m->queue != q)
+        if (m->state != MESSAGE_WAITING || m->queue != q)
             return fails_message(walk, m, "is among the waiting ones");
     return check_count(walk, "waiting messages", q->waiting.count, walk->waiting);
 }
@@ -216,7 +218,7 @@ check_leased(const struct walk *walk)
     if (!tree_check(&q->leased))
         return fails(walk, "the leased messages are out of order");
     for (const struct message *m = leased_first(q); m != NULL; m = leased_next(m))
-        if (m->place != PLACE_LEASED || m->queue != q || m->given.lease == 0)
+        if (m->state != MESSAGE_LEASED || m->queue != q || m->delivery.lease == 0)
             return fails_message(walk, m, "is among the leased ones");
     return check_count(walk, "leased messages", q->leased.count, walk->counts.leased);
 }
@@ -239,7 +241,7 @@ check_counts(const struct walk *walk)
                          is->dead_for[i]))
             return false;
     return check_count(walk, "messages", says->messages, is->messages) &&
-           check_count(walk, "held messages", says->held, is->held) &&
+           check_count(walk, "held messages", says->in_flight, is->in_flight) &&
            check_count(walk, "leased messages", says->leased, is->leased) &&
            check_count(walk, "dead messages", says->dead, is->dead) &&
            check_count(walk, "durable messages", says->durable, is->durable) &&
@@ -329,8 +331,8 @@ check_queue_ranges(const struct state *s, const struct queue *q, char *fault)
         if (q->settings[id] > setting_hard_max(id))
             return fails(&walk, "%s is %" PRIu64 ", but the maximum is %" PRIu64,
                          setting_info(id)->name, q->settings[id], setting_hard_max(id));
-    if (history_last_secs(q->stats) > s->stamp_ms / 1000 ||
-        history_last_secs(q->usage) > s->stamp_ms / 1000)
+    if (stats_history_last_secs(q->stats) > s->timestamp_ms / 1000 ||
+        stats_history_last_secs(q->usage) > s->timestamp_ms / 1000)
         return fails(&walk, "a statistics or usage row is later than the cluster time");
     if (t != NULL && !(check_headroom(&walk, "the last publish time", t->last_ms,
                                       RECORD_TIME_LIMIT) &&
@@ -354,5 +356,6 @@ state_check_ranges(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
         if (!check_queue_ranges(s, CONTAINER_OF(node, struct queue, in_state),
                                 ret_fault))
             return false;
-    return check_headroom(&walk, "the cluster time", s->stamp_ms, RECORD_TIME_LIMIT);
+    return check_headroom(&walk, "the cluster time", s->timestamp_ms,
+                          RECORD_TIME_LIMIT);
 }

@@ -1,6 +1,6 @@
 /* History: rows in blocks.
  *
- * A block holds rows of one UTC day, at most HISTORY_BLOCK_BYTES of them; a very busy
+ * A block holds rows of one UTC day, at most STATS_HISTORY_BLOCK_BYTES of them; a very busy
  * day has several. In a block the first row counts from the day's first second and from
  * zero, each next one from the row before: the time as LEB128, columns as zigzag
  * LEB128. Most rows differ little from the one before, so a row of nine columns takes
@@ -17,7 +17,7 @@
 #include <string.h>
 
 #define DAY_SECS      86400u
-#define ROW_BYTES_MAX (10u * (HISTORY_COLUMNS_MAX + 1))
+#define ROW_BYTES_MAX (10u * (STATS_HISTORY_COLUMNS_MAX + 1))
 #define DAY_LIMIT     ((uint64_t)1 << 40) /* keeps day * DAY_SECS from overflowing */
 
 struct block {
@@ -26,27 +26,27 @@ struct block {
     struct bytes bytes;
 };
 
-struct history {
+struct stats_history {
     uint32_t columns;
     struct block *blocks;
     size_t count;
     size_t capacity;
     uint64_t rows;
-    uint64_t bytes;          /* of all blocks */
-    struct history_row last; /* of the last block; zero when there is none */
+    uint64_t bytes;                /* of all blocks */
+    struct stats_history_row last; /* of the last block; zero when there is none */
 };
 
-struct history *
-history_new(uint32_t columns)
+struct stats_history *
+stats_history_new(uint32_t columns)
 {
-    assert(columns > 0 && columns <= HISTORY_COLUMNS_MAX);
-    struct history *h = mem_calloc(1, sizeof *h);
+    assert(columns > 0 && columns <= STATS_HISTORY_COLUMNS_MAX);
+    struct stats_history *h = mem_calloc(1, sizeof *h);
     h->columns = columns;
     return h;
 }
 
 void
-history_free(struct history *h)
+stats_history_free(struct stats_history *h)
 {
     if (h == NULL)
         return;
@@ -69,17 +69,17 @@ unzigzag(uint64_t v)
 }
 
 /* What the first row of a block counts from. */
-static struct history_row
+static struct stats_history_row
 day_start(uint64_t day)
 {
-    return (struct history_row){.at_secs = day * DAY_SECS};
+    return (struct stats_history_row){.at_secs = day * DAY_SECS};
 }
 
 static void
 encode_row(struct bytes *out,
            uint32_t columns,
-           const struct history_row *before,
-           const struct history_row *row)
+           const struct stats_history_row *before,
+           const struct stats_history_row *row)
 {
     bytes_put_varint(out, row->at_secs - before->at_secs);
     for (uint32_t i = 0; i < columns; i++)
@@ -88,7 +88,7 @@ encode_row(struct bytes *out,
 
 /* row: the one before, becomes the next one. */
 static void
-decode_row(struct reader *r, uint32_t columns, struct history_row *row)
+decode_row(struct reader *r, uint32_t columns, struct stats_history_row *row)
 {
     row->at_secs += read_varint(r);
     for (uint32_t i = 0; i < columns; i++)
@@ -96,7 +96,7 @@ decode_row(struct reader *r, uint32_t columns, struct history_row *row)
 }
 
 static void
-reserve_blocks(struct history *h, size_t more)
+reserve_blocks(struct stats_history *h, size_t more)
 {
     if (h->count + more <= h->capacity)
         return;
@@ -118,7 +118,7 @@ shrink(struct block *block)
 }
 
 static struct block *
-add_block(struct history *h, uint64_t day)
+add_block(struct stats_history *h, uint64_t day)
 {
     if (h->count > 0)
         shrink(&h->blocks[h->count - 1]);
@@ -130,14 +130,14 @@ add_block(struct history *h, uint64_t day)
 }
 
 void
-history_add(struct history *h, const struct history_row *row)
+stats_history_add(struct stats_history *h, const struct stats_history_row *row)
 {
     assert(row->at_secs >= h->last.at_secs && "rows come in time order");
     uint64_t day = row->at_secs / DAY_SECS;
     assert(day < DAY_LIMIT);
     struct block *block = h->count == 0 ? NULL : &h->blocks[h->count - 1];
     if (block == NULL || block->day != day ||
-        block->bytes.size + ROW_BYTES_MAX > HISTORY_BLOCK_BYTES) {
+        block->bytes.size + ROW_BYTES_MAX > STATS_HISTORY_BLOCK_BYTES) {
         block = add_block(h, day);
         h->last = day_start(day);
     }
@@ -152,14 +152,14 @@ history_add(struct history *h, const struct history_row *row)
 }
 
 /* Decodes the first rows of a block; ret_size: the bytes they take. */
-static struct history_row
-decode_rows(const struct history *h,
+static struct stats_history_row
+decode_rows(const struct stats_history *h,
             const struct block *block,
             uint32_t rows,
             size_t *ret_size)
 {
     struct reader r = reader_of(slice_of(block->bytes.data, block->bytes.size));
-    struct history_row row = day_start(block->day);
+    struct stats_history_row row = day_start(block->day);
     for (uint32_t i = 0; i < rows; i++)
         decode_row(&r, h->columns, &row);
     assert(!r.bad);
@@ -169,7 +169,7 @@ decode_rows(const struct history *h,
 
 /* Finds last again after blocks or rows went. */
 static void
-find_last(struct history *h)
+find_last(struct stats_history *h)
 {
     memset(&h->last, 0, sizeof h->last);
     if (h->count == 0)
@@ -181,7 +181,7 @@ find_last(struct history *h)
 }
 
 void
-history_remove_last(struct history *h)
+stats_history_remove_last(struct stats_history *h)
 {
     assert(h->count > 0);
     struct block *block = &h->blocks[h->count - 1];
@@ -200,7 +200,7 @@ history_remove_last(struct history *h)
 
 /* Appends count blocks of from, whose bytes change hands. */
 static void
-take_blocks(struct history *h, const struct block *from, size_t count)
+take_blocks(struct stats_history *h, const struct block *from, size_t count)
 {
     if (count == 0)
         return;
@@ -213,10 +213,10 @@ take_blocks(struct history *h, const struct block *from, size_t count)
     }
 }
 
-struct history *
-history_cut(struct history *h, uint64_t before_day)
+struct stats_history *
+stats_history_cut(struct stats_history *h, uint64_t before_day)
 {
-    struct history *cut = history_new(h->columns);
+    struct stats_history *cut = stats_history_new(h->columns);
     size_t count = 0;
     while (count < h->count && h->blocks[count].day < before_day)
         count++;
@@ -234,7 +234,7 @@ history_cut(struct history *h, uint64_t before_day)
 }
 
 void
-history_uncut(struct history *h, struct history *cut)
+stats_history_uncut(struct stats_history *h, struct stats_history *cut)
 {
     assert(h->columns == cut->columns);
     if (cut->count > 0) {
@@ -250,18 +250,18 @@ history_uncut(struct history *h, struct history *cut)
         cut->blocks = blocks; /* whose bytes have gone over */
         cut->count = 0;
     }
-    history_free(cut);
+    stats_history_free(cut);
 }
 
 void
-history_trim(struct history *h, uint64_t before_day)
+stats_history_trim(struct stats_history *h, uint64_t before_day)
 {
-    history_free(history_cut(h, before_day));
+    stats_history_free(stats_history_cut(h, before_day));
 }
 
 /* The first block of a day at or after this one. */
 static size_t
-find_day(const struct history *h, uint64_t day)
+find_day(const struct stats_history *h, uint64_t day)
 {
     size_t low = 0;
     size_t high = h->count;
@@ -276,12 +276,15 @@ find_day(const struct history *h, uint64_t day)
 }
 
 void
-history_day(const struct history *h, uint64_t day, history_row_cb *cb, void *ctx)
+stats_history_day(const struct stats_history *h,
+                  uint64_t day,
+                  stats_history_row_cb *cb,
+                  void *ctx)
 {
     for (size_t i = find_day(h, day); i < h->count && h->blocks[i].day == day; i++) {
         const struct block *block = &h->blocks[i];
         struct reader r = reader_of(slice_of(block->bytes.data, block->bytes.size));
-        struct history_row row = day_start(day);
+        struct stats_history_row row = day_start(day);
         for (uint32_t j = 0; j < block->rows; j++) {
             decode_row(&r, h->columns, &row);
             cb(ctx, &row);
@@ -290,44 +293,46 @@ history_day(const struct history *h, uint64_t day, history_row_cb *cb, void *ctx
     }
 }
 
-struct history_row
-history_row_before(const struct history *h, uint64_t day)
+struct stats_history_row
+stats_history_row_before(const struct stats_history *h, uint64_t day)
 {
     size_t end = find_day(h, day);
     size_t size;
     if (end == h->count)
         return h->last;
     return end == 0
-               ? (struct history_row){0}
+               ? (struct stats_history_row){0}
                : decode_rows(h, &h->blocks[end - 1], h->blocks[end - 1].rows, &size);
 }
 
 uint64_t
-history_last_secs(const struct history *h)
+stats_history_last_secs(const struct stats_history *h)
 {
     return h->last.at_secs; /* zero when there is none */
 }
 
 uint64_t
-history_row_count(const struct history *h)
+stats_history_row_count(const struct stats_history *h)
 {
     return h->rows;
 }
 
 uint64_t
-history_size_bytes(const struct history *h)
+stats_history_size_bytes(const struct stats_history *h)
 {
     return sizeof *h + h->capacity * sizeof *h->blocks + h->bytes;
 }
 
 size_t
-history_block_count(const struct history *h)
+stats_history_block_count(const struct stats_history *h)
 {
     return h->count;
 }
 
 void
-history_block_encode(const struct history *h, size_t block, struct bytes *out)
+stats_history_block_encode(const struct stats_history *h,
+                           size_t block,
+                           struct bytes *out)
 {
     assert(block < h->count);
     const struct block *b = &h->blocks[block];
@@ -339,14 +344,14 @@ history_block_encode(const struct history *h, size_t block, struct bytes *out)
 /* Whether the bytes are rows of one day in time order, none before the last one that
  * there is; gives the last of them. */
 static bool
-check_block(const struct history *h,
+check_block(const struct stats_history *h,
             uint64_t day,
             uint32_t rows,
             struct slice bytes,
-            struct history_row *ret_last)
+            struct stats_history_row *ret_last)
 {
     struct reader r = reader_of(bytes);
-    struct history_row row = day_start(day);
+    struct stats_history_row row = day_start(day);
     uint64_t before_secs = h->last.at_secs;
     for (uint32_t i = 0; i < rows && !r.bad; i++) {
         decode_row(&r, h->columns, &row);
@@ -359,16 +364,16 @@ check_block(const struct history *h,
 }
 
 enum status
-history_block_decode(struct history *h, struct reader *r)
+stats_history_block_decode(struct stats_history *h, struct reader *r)
 {
     uint64_t day = read_u64(r);
     uint32_t rows = read_u32(r);
-    struct slice bytes = read_block(r, HISTORY_BLOCK_BYTES);
+    struct slice bytes = read_block(r, STATS_HISTORY_BLOCK_BYTES);
     if (r->bad || day >= DAY_LIMIT || rows == 0)
         return ST_CORRUPT;
     if (h->count > 0 && day < h->blocks[h->count - 1].day)
         return ST_CORRUPT;
-    struct history_row last;
+    struct stats_history_row last;
     if (!check_block(h, day, rows, bytes, &last))
         return ST_CORRUPT;
     struct block *block = add_block(h, day);
@@ -381,42 +386,42 @@ history_block_decode(struct history *h, struct reader *r)
 }
 
 void
-history_encode(const struct history *h, struct bytes *out)
+stats_history_encode(const struct stats_history *h, struct bytes *out)
 {
     bytes_put_u32(out, h->columns);
     bytes_put_u64(out, h->count);
     for (size_t i = 0; i < h->count; i++)
-        history_block_encode(h, i, out);
+        stats_history_block_encode(h, i, out);
 }
 
 enum status
-history_decode(struct reader *r, struct history **ret_history)
+stats_history_decode(struct reader *r, struct stats_history **ret_stats_history)
 {
     uint32_t columns = read_u32(r);
     uint64_t count = read_u64(r);
-    if (r->bad || columns == 0 || columns > HISTORY_COLUMNS_MAX)
+    if (r->bad || columns == 0 || columns > STATS_HISTORY_COLUMNS_MAX)
         return ST_CORRUPT;
-    struct history *h = history_new(columns);
+    struct stats_history *h = stats_history_new(columns);
     for (uint64_t i = 0; i < count; i++) { /* bounded: a block takes bytes of r */
-        enum status status = history_block_decode(h, r);
+        enum status status = stats_history_block_decode(h, r);
         if (status != ST_OK) {
-            history_free(h);
+            stats_history_free(h);
             return status;
         }
     }
-    *ret_history = h;
+    *ret_stats_history = h;
     return ST_OK;
 }
 
 uint32_t
-history_crc(const struct history *h)
+stats_history_crc(const struct stats_history *h)
 {
     uint32_t crc = 0;
     for (size_t i = 0; i < h->count; i++) {
-        uint8_t head[12];
-        put_u64(head, h->blocks[i].day);
-        put_u32(head + 8, h->blocks[i].rows);
-        crc = crc32c(crc, head, sizeof head);
+        uint8_t header[12];
+        put_u64(header, h->blocks[i].day);
+        put_u32(header + 8, h->blocks[i].rows);
+        crc = crc32c(crc, header, sizeof header);
         crc = crc32c(crc, h->blocks[i].bytes.data, h->blocks[i].bytes.size);
     }
     return crc;

@@ -21,15 +21,15 @@ take_kind(const char **kinds)
 }
 
 bool
-filter_is_good(const struct filter *filter)
+filter_is_valid(const struct filter *filter)
 {
     for (const char *rest = filter->kinds[0] == '\0' ? NULL : filter->kinds;
          rest != NULL;) {
         struct slice kind = take_kind(&rest);
-        if (kind.size == 0 || !label_is_good(kind, LIMIT_KIND_BYTES))
+        if (kind.size == 0 || !label_is_valid(kind, LIMIT_KIND_BYTES))
             return false;
     }
-    return label_is_good(slice_from_text(filter->prefix), LIMIT_PATH_BYTES);
+    return label_is_valid(slice_from_text(filter->prefix), LIMIT_PATH_BYTES);
 }
 
 bool
@@ -46,7 +46,7 @@ filter_passes(const struct filter *filter, const struct labels *labels)
 }
 
 bool
-subscription_takes(const struct subscription *sub, const struct labels *labels)
+subscription_matches(const struct subscription *sub, const struct labels *labels)
 {
     return !sub->fields.is_behind && filter_passes(&sub->fields.filter, labels);
 }
@@ -105,13 +105,13 @@ subscription_set(struct state *s,
         q->subscription = mem_calloc(1, sizeof *q->subscription);
         q->subscription->queue = q;
         q->subscription->topic = state_queue(s, fields->topic);
-        place_subscription(q->subscription);
+        index_add_subscription(q->subscription);
     }
-    struct note *note = journal_note(s, NOTE_SUBSCRIPTION);
-    if (note != NULL) {
-        note->subscription.fields = &q->subscription->fields;
-        note->subscription.old = mem_alloc(sizeof *fields);
-        *note->subscription.old = q->subscription->fields;
+    struct undo_record *undo = undo_log_add(s, UNDO_SUBSCRIPTION);
+    if (undo != NULL) {
+        undo->subscription.fields = &q->subscription->fields;
+        undo->subscription.old = mem_alloc(sizeof *fields);
+        *undo->subscription.old = q->subscription->fields;
     }
     q->subscription->fields = *fields;
 }
@@ -119,7 +119,7 @@ subscription_set(struct state *s,
 static void
 move_cursor(struct state *s, struct queue *q, const struct record_feed *feed)
 {
-    if (uuid_is_zero(&feed->run)) {
+    if (uuid_is_zero(&feed->task)) {
         struct subscription_fields fields = q->subscription->fields;
         assert(fields.is_behind &&
                "the entry does not fit: it has nothing to catch up");
@@ -127,13 +127,13 @@ move_cursor(struct state *s, struct queue *q, const struct record_feed *feed)
         subscription_set(s, q, &fields);
         return;
     }
-    const struct queue_run *running = run_by_id(q, &feed->run);
-    assert(running != NULL && running->state == RUN_RUNNING &&
-           run_is_replay(running->kind) &&
+    const struct queue_task *running = task_by_id(q, &feed->task);
+    assert(running != NULL && running->state == TASK_RUNNING &&
+           task_is_replay(running->kind) &&
            "the entry does not fit: no such replay is running");
-    struct queue_run run = *running;
-    run.cursor = feed->cursor;
-    run_count(s, q, &run, feed->count);
+    struct queue_task task = *running;
+    task.cursor = feed->cursor;
+    task_count(s, q, &task, feed->count);
 }
 
 void
@@ -152,11 +152,11 @@ subscription_feed(struct state *s,
          order++) {
         struct message *dead = queue_message(q, &publish.id);
         if (dead != NULL) {
-            assert(dead->place == PLACE_DEAD && "this id is in the queue already");
+            assert(dead->state == MESSAGE_DEAD && "this id is in the queue already");
             message_remove(s, dead);
         }
         publish.order = order;
-        publish.fields.is_replayed = !uuid_is_zero(&feed->run);
+        publish.fields.is_replayed = !uuid_is_zero(&feed->task);
         struct blob *blob = message_blob_new(&publish, false);
         struct message *m = publish.fields.is_replayed
                                 ? queue_replay(s, q, &publish, blob, now_ms)
@@ -222,7 +222,7 @@ subscription_decode(struct reader *r, struct subscription_fields *ret_fields)
 }
 
 enum status
-image_subscription_get(struct state *s, struct queue *q, struct reader *r)
+snapshot_subscription_get(struct state *s, struct queue *q, struct reader *r)
 {
     struct subscription_fields fields;
     subscription_decode(r, &fields);

@@ -27,11 +27,11 @@ struct subscription {
     struct subscription_fields fields;
 };
 
-bool filter_is_good(const struct filter *filter);
+bool filter_is_valid(const struct filter *filter);
 bool filter_passes(const struct filter *filter, const struct labels *labels);
 
 /* Whether a publish with these labels is given to it at once. */
-bool subscription_takes(const struct subscription *sub, const struct labels *labels);
+bool subscription_matches(const struct subscription *sub, const struct labels *labels);
 /* Messages of its topic, wanted or not, that it has not come to yet. */
 uint64_t subscription_lag(const struct subscription *sub);
 /* "live", "behind" or "paused". */
@@ -59,7 +59,7 @@ void subscription_encode(struct bytes *out, const struct subscription_fields *fi
 void subscription_decode(struct reader *r, struct subscription_fields *ret_fields);
 /* Of the queue that was read last, which may be NULL. */
 enum status
-image_subscription_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
+snapshot_subscription_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
 uint64_t digest_subscription(uint64_t h, const struct subscription *sub);
 
 #endif

@@ -12,247 +12,253 @@
 #include <string.h>
 
 static uint32_t
-count_runs(const struct queue *q)
+count_tasks(const struct queue *q)
 {
-    return q->runs == NULL ? 0 : q->runs->count;
+    return q->tasks == NULL ? 0 : q->tasks->count;
 }
 
-const struct queue_run *
-run_by_age(const struct queue *q, uint32_t age)
+const struct queue_task *
+task_by_age(const struct queue *q, uint32_t age)
 {
-    return age < count_runs(q) ? &q->runs->all[q->runs->count - 1 - age] : NULL;
+    return age < count_tasks(q) ? &q->tasks->all[q->tasks->count - 1 - age] : NULL;
 }
 
-const struct queue_run *
-run_by_id(const struct queue *q, const struct uuid *id)
+const struct queue_task *
+task_by_id(const struct queue *q, const struct uuid *id)
 {
-    for (uint32_t i = 0; i < count_runs(q); i++)
-        if (uuid_compare(&q->runs->all[i].id, id) == 0)
-            return &q->runs->all[i];
+    for (uint32_t i = 0; i < count_tasks(q); i++)
+        if (uuid_compare(&q->tasks->all[i].id, id) == 0)
+            return &q->tasks->all[i];
     return NULL;
 }
 
-const struct queue_run *
-run_running(const struct queue *q, enum run_kind kind)
+const struct queue_task *
+task_running(const struct queue *q, enum task_kind kind)
 {
-    for (uint32_t i = 0; i < count_runs(q); i++)
-        if (q->runs->all[i].kind == kind && q->runs->all[i].state == RUN_RUNNING)
-            return &q->runs->all[i];
+    for (uint32_t i = 0; i < count_tasks(q); i++)
+        if (q->tasks->all[i].kind == kind && q->tasks->all[i].state == TASK_RUNNING)
+            return &q->tasks->all[i];
     return NULL;
 }
 
 const struct queue *
-run_source(const struct state *s, const struct queue *q, enum run_kind kind)
+task_source(const struct state *s, const struct queue *q, enum task_kind kind)
 {
-    const struct queue *dlq =
-        kind == RUN_REDRIVE && q->subscription != NULL ? queue_dead_target(s, q) : NULL;
+    const struct queue *dlq = kind == TASK_REDRIVE && q->subscription != NULL
+                                  ? queue_dead_target(s, q)
+                                  : NULL;
     return dlq == NULL ? q : dlq;
 }
 
 bool
-run_takes(const struct queue_run *run, const struct message *m)
+task_matches(const struct queue_task *task, const struct message *m)
 {
-    struct record_sweep rule = {
-        .places = run->kind == RUN_REDRIVE ? SWEEP_DEAD | SWEEP_WAITING : SWEEP_WAITING,
+    struct record_bulk rule = {
+        .states = task->kind == TASK_REDRIVE ? BULK_STATE_DEAD | BULK_STATE_WAITING
+                                             : BULK_STATE_WAITING,
         .is_redrive = true,
-        .key = slice_of(run->key, run->key_size),
+        .key = slice_of(task->key, task->key_size),
     };
     uint64_t since_ms = m->ready_ms;
-    if (run->kind == RUN_REDRIVE &&
-        (run->reasons >> trail_death(m, &since_ms) & 1) == 0 && run->reasons != 0)
+    if (task->kind == TASK_REDRIVE &&
+        (task->reasons >> msg_history_dead_reason(m, &since_ms) & 1) == 0 &&
+        task->reasons != 0)
         return false;
-    return m->fields.durability > 0 && since_ms < run->before_ms &&
-           sweep_fits(&rule, m);
+    return m->fields.durability > 0 && since_ms < task->before_ms &&
+           bulk_matches(&rule, m);
 }
 
 const char *
-run_kind_name(enum run_kind kind)
+task_kind_name(enum task_kind kind)
 {
     static const char *const names[] = {
-        [RUN_REDRIVE] = "redrive",
-        [RUN_MOVE] = "move",
-        [RUN_REPLAY] = "replay",
-        [RUN_DRY_REPLAY] = "dry-replay",
+        [TASK_REDRIVE] = "redrive",
+        [TASK_MOVE] = "move",
+        [TASK_REPLAY] = "replay",
+        [TASK_DRY_REPLAY] = "dry-replay",
     };
     return names[kind];
 }
 
 const char *
-run_state_name(enum run_state state)
+task_state_name(enum task_state state)
 {
     static const char *const names[] = {
-        [RUN_RUNNING] = "running",
-        [RUN_FINISHED] = "finished",
-        [RUN_CANCELLED] = "cancelled",
-        [RUN_FAILED] = "failed",
+        [TASK_RUNNING] = "running",
+        [TASK_FINISHED] = "finished",
+        [TASK_CANCELLED] = "cancelled",
+        [TASK_FAILED] = "failed",
     };
     return names[state];
 }
 
 struct queue *
-run_destination(const struct state *s,
-                const struct queue_run *run,
-                const struct message *m)
+task_destination(const struct state *s,
+                 const struct queue_task *task,
+                 const struct message *m)
 {
-    if (m->place == PLACE_DEAD)
+    if (m->state == MESSAGE_DEAD)
         return m->queue;
-    return state_queue(s, run->target != 0 ? run->target : m->given.origin);
+    return state_queue(s, task->target != 0 ? task->target : m->delivery.source_queue);
 }
 
 /* --- Verbs --- */
 
 void
-run_set(struct state *s, struct queue *q, const struct queue_run *run)
+task_set(struct state *s, struct queue *q, const struct queue_task *task)
 {
-    const struct queue_run *old = run_by_id(q, &run->id);
-    assert(q->subscription != NULL || !run_is_replay(run->kind));
-    assert((run->state != RUN_RUNNING || run_running(q, run->kind) == old) &&
+    const struct queue_task *old = task_by_id(q, &task->id);
+    assert(q->subscription != NULL || !task_is_replay(task->kind));
+    assert((task->state != TASK_RUNNING || task_running(q, task->kind) == old) &&
            "the entry does not fit: a second run of its kind");
-    uint32_t count = count_runs(q);
-    bool needs_room = old == NULL && count == RUNS_KEPT;
-    struct runs *runs = mem_alloc(sizeof *runs + (count + 1) * sizeof *run);
-    runs->count = 0;
+    uint32_t count = count_tasks(q);
+    bool needs_room = old == NULL && count == TASKS_RETAINED;
+    struct task_list *tasks = mem_alloc(sizeof *tasks + (count + 1) * sizeof *task);
+    tasks->count = 0;
     for (uint32_t i = 0; i < count; i++) {
-        const struct queue_run *kept = &q->runs->all[i];
-        if (needs_room && kept->state != RUN_RUNNING)
+        const struct queue_task *stored = &q->tasks->all[i];
+        if (needs_room && stored->state != TASK_RUNNING)
             needs_room = false;
         else
-            runs->all[runs->count++] = kept == old ? *run : *kept;
+            tasks->all[tasks->count++] = stored == old ? *task : *stored;
     }
     if (old == NULL)
-        runs->all[runs->count++] = *run;
-    struct note *note = journal_note(s, NOTE_RUNS);
-    if (note != NULL) {
-        note->runs.queue = q;
-        note->runs.old = q->runs;
+        tasks->all[tasks->count++] = *task;
+    struct undo_record *undo = undo_log_add(s, UNDO_TASKS);
+    if (undo != NULL) {
+        undo->tasks.queue = q;
+        undo->tasks.old = q->tasks;
     } else {
-        mem_free(q->runs);
+        mem_free(q->tasks);
     }
-    q->runs = runs;
+    q->tasks = tasks;
 }
 
 void
-run_count(struct state *s, struct queue *q, const struct queue_run *run, uint32_t moved)
+task_count(struct state *s,
+           struct queue *q,
+           const struct queue_task *task,
+           uint32_t moved)
 {
-    struct queue_run next = *run;
+    struct queue_task next = *task;
     next.moved += moved;
     if (next.total < next.moved) /* some came in the millisecond of its start */
         next.total = next.moved;
-    run_set(s, q, &next);
+    task_set(s, q, &next);
 }
 
 void
-run_step(struct state *s,
-         struct queue *q,
-         const struct record_run_step *step,
-         uint64_t now_ms)
+task_step(struct state *s,
+          struct queue *q,
+          const struct record_task_step *step,
+          uint64_t now_ms)
 {
-    const struct queue_run *run = run_by_id(q, &step->id);
-    assert(run != NULL && run->state == RUN_RUNNING &&
+    const struct queue_task *task = task_by_id(q, &step->id);
+    assert(task != NULL && task->state == TASK_RUNNING &&
            "the entry does not fit: no such run is running");
     struct reader moves = reader_of(step->moves);
     uint32_t moved = 0;
     for (; reader_left(&moves) > 0; moved++) {
         struct uuid id;
         read_copy(&moves, id.b, UUID_SIZE);
-        struct message *m = queue_message(run_source(s, q, run->kind), &id);
-        struct queue *to = m == NULL ? NULL : run_destination(s, run, m);
+        struct message *m = queue_message(task_source(s, q, task->kind), &id);
+        struct queue *to = m == NULL ? NULL : task_destination(s, task, m);
         assert(to != NULL && "the entry does not fit: no such message or queue");
         message_redrive(s, m, to, read_u64(&moves), now_ms);
     }
-    run_count(s, q, run, moved);
+    task_count(s, q, task, moved);
 }
 
 /* --- Bytes --- */
 
 void
-run_encode(struct bytes *out, const struct queue_run *run)
+task_encode(struct bytes *out, const struct queue_task *task)
 {
-    bytes_put(out, run->id.b, UUID_SIZE);
-    bytes_put_u8(out, (uint8_t)run->kind);
-    bytes_put_u8(out, (uint8_t)run->state);
-    bytes_put_u16(out, run->failure);
-    bytes_put_u32(out, run->rate);
-    bytes_put_u64(out, run->started_ms);
-    bytes_put_u64(out, run->ended_ms);
-    bytes_put_u64(out, run->moved);
-    bytes_put_u64(out, run->total);
-    bytes_put_u64(out, run->before_ms);
-    bytes_put_u32(out, run->target);
-    bytes_put_u8(out, run->reasons);
-    bytes_put_u8(out, run->key_size);
-    bytes_put_u8(out, (uint8_t)strlen(run->target_name));
-    bytes_put(out, run->key, run->key_size);
-    bytes_put_text(out, run->target_name);
-    if (run_is_replay(run->kind)) {
-        bytes_put_u64(out, run->from_ms);
-        cursor_encode(out, run->cursor);
+    bytes_put(out, task->id.b, UUID_SIZE);
+    bytes_put_u8(out, (uint8_t)task->kind);
+    bytes_put_u8(out, (uint8_t)task->state);
+    bytes_put_u16(out, task->failure);
+    bytes_put_u32(out, task->rate);
+    bytes_put_u64(out, task->started_ms);
+    bytes_put_u64(out, task->ended_ms);
+    bytes_put_u64(out, task->moved);
+    bytes_put_u64(out, task->total);
+    bytes_put_u64(out, task->before_ms);
+    bytes_put_u32(out, task->target);
+    bytes_put_u8(out, task->reasons);
+    bytes_put_u8(out, task->key_size);
+    bytes_put_u8(out, (uint8_t)strlen(task->target_name));
+    bytes_put(out, task->key, task->key_size);
+    bytes_put_text(out, task->target_name);
+    if (task_is_replay(task->kind)) {
+        bytes_put_u64(out, task->from_ms);
+        cursor_encode(out, task->cursor);
     }
 }
 
 void
-run_decode(struct reader *r, struct queue_run *ret_run)
+task_decode(struct reader *r, struct queue_task *ret_task)
 {
-    struct queue_run run = {.failure = 0};
-    read_copy(r, run.id.b, UUID_SIZE);
-    run.kind = (enum run_kind)read_u8(r);
-    run.state = (enum run_state)read_u8(r);
-    run.failure = read_u16(r);
-    run.rate = read_u32(r);
-    run.started_ms = read_u64(r);
-    run.ended_ms = read_u64(r);
-    run.moved = read_u64(r);
-    run.total = read_u64(r);
-    run.before_ms = read_u64(r);
-    run.target = read_u32(r);
-    run.reasons = read_u8(r);
-    run.key_size = read_u8(r);
+    struct queue_task task = {.failure = 0};
+    read_copy(r, task.id.b, UUID_SIZE);
+    task.kind = (enum task_kind)read_u8(r);
+    task.state = (enum task_state)read_u8(r);
+    task.failure = read_u16(r);
+    task.rate = read_u32(r);
+    task.started_ms = read_u64(r);
+    task.ended_ms = read_u64(r);
+    task.moved = read_u64(r);
+    task.total = read_u64(r);
+    task.before_ms = read_u64(r);
+    task.target = read_u32(r);
+    task.reasons = read_u8(r);
+    task.key_size = read_u8(r);
     uint8_t name_size = read_u8(r);
     bool sizes_fit =
-        run.key_size <= sizeof run.key && name_size < sizeof run.target_name;
+        task.key_size <= sizeof task.key && name_size < sizeof task.target_name;
     if (sizes_fit) {
-        read_copy(r, run.key, run.key_size);
-        read_copy(r, run.target_name, name_size);
+        read_copy(r, task.key, task.key_size);
+        read_copy(r, task.target_name, name_size);
     }
-    if (run_is_replay(run.kind)) {
-        run.from_ms = read_u64(r);
-        run.cursor = cursor_decode(r);
+    if (task_is_replay(task.kind)) {
+        task.from_ms = read_u64(r);
+        task.cursor = cursor_decode(r);
     }
-    if (!sizes_fit || strlen(run.target_name) != name_size ||
-        !record_task_is_valid(&run))
+    if (!sizes_fit || strlen(task.target_name) != name_size ||
+        !record_task_is_valid(&task))
         r->bad = true;
-    *ret_run = run;
+    *ret_task = task;
 }
 
 void
-run_move_encode(struct bytes *moves, const struct uuid *id, uint64_t order)
+task_move_encode(struct bytes *moves, const struct uuid *id, uint64_t order)
 {
-    assert(moves->size < RUN_STEP_MESSAGES * RUN_MOVE_BYTES);
+    assert(moves->size < TASK_STEP_MESSAGES * TASK_MOVE_BYTES);
     bytes_put(moves, id->b, UUID_SIZE);
     bytes_put_u64(moves, order);
 }
 
 enum status
-image_run_get(struct state *s, struct queue *q, struct reader *r)
+snapshot_task_get(struct state *s, struct queue *q, struct reader *r)
 {
-    struct queue_run run;
-    run_decode(r, &run);
+    struct queue_task task;
+    task_decode(r, &task);
     if (!reader_done(r) || q == NULL ||
-        (run_is_replay(run.kind) && q->subscription == NULL) ||
-        count_runs(q) == RUNS_KEPT || run_by_id(q, &run.id) != NULL ||
-        (run.state == RUN_RUNNING && run_running(q, run.kind) != NULL))
+        (task_is_replay(task.kind) && q->subscription == NULL) ||
+        count_tasks(q) == TASKS_RETAINED || task_by_id(q, &task.id) != NULL ||
+        (task.state == TASK_RUNNING && task_running(q, task.kind) != NULL))
         return ST_CORRUPT;
-    run_set(s, q, &run);
+    task_set(s, q, &task);
     return ST_OK;
 }
 
 uint64_t
-digest_runs(uint64_t h, const struct queue *q)
+digest_tasks(uint64_t h, const struct queue *q)
 {
     struct bytes all = {0};
-    if (q->runs == NULL)
+    if (q->tasks == NULL)
         return h;
-    for (uint32_t i = 0; i < q->runs->count; i++)
-        run_encode(&all, &q->runs->all[i]);
+    for (uint32_t i = 0; i < q->tasks->count; i++)
+        task_encode(&all, &q->tasks->all[i]);
     return digest_mix_taken(h, &all);
 }

@@ -10,70 +10,71 @@
  * next leader looks from the beginning. A replay has a cursor instead, and its steps are
  * FEED records (queue/subscription.h).
  *
- * A queue has one running run of each kind at most, and keeps RUNS_KEPT in all. */
+ * A queue has one running run of each kind at most, and keeps TASKS_RETAINED in all. */
 #ifndef HF_QUEUE_TASK_H
 #define HF_QUEUE_TASK_H
 
 #include "queue/state.h"
 
-#define RUNS_KEPT         10
-#define RUN_STEP_MESSAGES 1000 /* of one record at most */
-#define RUN_MOVE_BYTES    (UUID_SIZE + 8)
+#define TASKS_RETAINED     10
+#define TASK_STEP_MESSAGES 1000 /* of one record at most */
+#define TASK_MOVE_BYTES    (UUID_SIZE + 8)
 
 /* Never changed: a verb makes a new list, and the journal keeps the old one. So a pointer
  * to a run is good until the next verb on its queue's runs. */
-struct runs {
+struct task_list {
     uint32_t count;
-    struct queue_run all[]; /* the oldest first */
+    struct queue_task all[]; /* the oldest first */
 };
 
 /* Look-ups; NULL when there is none. age: 0 is the newest. */
-const struct queue_run *run_by_age(const struct queue *q, uint32_t age);
-const struct queue_run *run_by_id(const struct queue *q, const struct uuid *id);
-const struct queue_run *run_running(const struct queue *q, enum run_kind kind);
+const struct queue_task *task_by_age(const struct queue *q, uint32_t age);
+const struct queue_task *task_by_id(const struct queue *q, const struct uuid *id);
+const struct queue_task *task_running(const struct queue *q, enum task_kind kind);
 
 static inline bool
-run_is_replay(enum run_kind kind)
+task_is_replay(enum task_kind kind)
 {
-    return kind == RUN_REPLAY || kind == RUN_DRY_REPLAY;
+    return kind == TASK_REPLAY || kind == TASK_DRY_REPLAY;
 }
 
 /* The queue whose messages a redrive or move of q takes: q, or its NAME.dlq. */
 const struct queue *
-run_source(const struct state *s, const struct queue *q, enum run_kind kind);
+task_source(const struct state *s, const struct queue *q, enum task_kind kind);
 /* Whether m, which is there, is part of the run. */
-bool run_takes(const struct queue_run *run, const struct message *m);
+bool task_matches(const struct queue_task *task, const struct message *m);
 /* Where the run moves m; NULL: that queue is not known or not there. */
-struct queue *run_destination(const struct state *s,
-                              const struct queue_run *run,
-                              const struct message *m);
+struct queue *task_destination(const struct state *s,
+                               const struct queue_task *task,
+                               const struct message *m);
 /* As answers and the audit log say them. Static. */
-const char *run_kind_name(enum run_kind kind);
-const char *run_state_name(enum run_state state);
+const char *task_kind_name(enum task_kind kind);
+const char *task_state_name(enum task_state state);
 
 /* --- Verbs --- */
 
 /* A new run, for which the oldest one that has ended may go; or other fields for the run
  * of that id. */
-void run_set(struct state *s, struct queue *q, const struct queue_run *run);
-/* Applies a step. The leader does the same with message_redrive() and run_count(). */
-void run_step(struct state *s,
-              struct queue *q,
-              const struct record_run_step *step,
-              uint64_t now_ms);
-void run_count(struct state *s,
+void task_set(struct state *s, struct queue *q, const struct queue_task *task);
+/* Applies a step. The leader does the same with message_redrive() and task_count(). */
+void task_step(struct state *s,
                struct queue *q,
-               const struct queue_run *run,
-               uint32_t moved);
+               const struct record_task_step *step,
+               uint64_t now_ms);
+void task_count(struct state *s,
+                struct queue *q,
+                const struct queue_task *task,
+                uint32_t moved);
 
 /* --- Bytes: man/holdfast-files.5. A decoder sets the reader bad. --- */
 
-void run_encode(struct bytes *out, const struct queue_run *run);
-void run_decode(struct reader *r, struct queue_run *ret_run);
+void task_encode(struct bytes *out, const struct queue_task *task);
+void task_decode(struct reader *r, struct queue_task *ret_task);
 /* One more of a step's moves. */
-void run_move_encode(struct bytes *moves, const struct uuid *id, uint64_t order);
+void task_move_encode(struct bytes *moves, const struct uuid *id, uint64_t order);
 /* The next run of q, which may be NULL. */
-enum status image_run_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
-uint64_t digest_runs(uint64_t h, const struct queue *q);
+enum status
+snapshot_task_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
+uint64_t digest_tasks(uint64_t h, const struct queue *q);
 
 #endif

@@ -11,9 +11,9 @@
 
 #include <assert.h>
 
-#define HOUR_MS        3600000u
+#define HOUR_MS      3600000u
 /* A small archive has small segments, so that dropping one leaves most of it. */
-#define SEGMENTS_LEAST 8
+#define SEGMENTS_MIN 8
 
 static uint64_t
 end_of(const struct archive_segment *segment)
@@ -60,21 +60,21 @@ topic_archive_bytes(const struct topic *t)
                : t->end.position - t->segments[t->first].start.position;
 }
 
-struct archive_place
-topic_next_place(const struct queue *q, uint64_t received_ms)
+struct archive_location
+topic_next_location(const struct queue *q, uint64_t received_ms)
 {
     const struct topic *t = q->topic;
     const struct archive_segment *last =
         t->first == t->count ? NULL : &t->segments[t->count - 1];
-    uint64_t most_bytes = q->settings[SETTING_ARCHIVE_MAX_BYTES];
-    if (most_bytes == 0)
-        return (struct archive_place){.is_archived = false};
+    uint64_t max_bytes = q->settings[SETTING_ARCHIVE_MAX_BYTES];
+    if (max_bytes == 0)
+        return (struct archive_location){.is_archived = false};
     if (last == NULL || last->size_bytes >= ARCHIVE_SEGMENT_BYTES ||
-        last->size_bytes >= most_bytes / SEGMENTS_LEAST ||
+        last->size_bytes >= max_bytes / SEGMENTS_MIN ||
         last->first_ms / HOUR_MS != received_ms / HOUR_MS ||
         last->start.sequence + last->count != t->end.sequence)
-        return (struct archive_place){true, 0, t->end.position};
-    return (struct archive_place){true, last->size_bytes, last->start.position};
+        return (struct archive_location){true, 0, t->end.position};
+    return (struct archive_location){true, last->size_bytes, last->start.position};
 }
 
 bool
@@ -82,11 +82,11 @@ entry_next_archived(struct entry_reader *r, struct archived_record *ret_record)
 {
     struct slice fields;
     while (entry_next_of(r, RECORD_PUBLISH, &fields)) {
-        if (!record_publish_find_place(fields, &ret_record->place))
+        if (!record_publish_find_location(fields, &ret_record->location))
             continue;
         ret_record->topic = get_u32(fields.data);
-        ret_record->encoded =
-            slice_of(fields.data - RECORD_HEAD_BYTES, fields.size + RECORD_HEAD_BYTES);
+        ret_record->encoded = slice_of(fields.data - RECORD_HEADER_BYTES,
+                                       fields.size + RECORD_HEADER_BYTES);
         return true;
     }
     return false;
@@ -96,7 +96,7 @@ entry_next_archived(struct entry_reader *r, struct archived_record *ret_record)
 
 /* No note: a rollback takes the whole queue back, which is of the same entry. */
 void
-topic_make(struct state *s, struct queue *q)
+topic_create(struct state *s, struct queue *q)
 {
     assert(q->counts.messages == 0);
     assert(q->topic == NULL && q->subscription == NULL &&
@@ -108,18 +108,18 @@ topic_make(struct state *s, struct queue *q)
     q->topic->since_ms = q->topic->last_ms = q->created_ms;
 }
 
-static struct note *
-note_topic(struct state *s, struct topic *t)
+static struct undo_record *
+undo_topic(struct state *s, struct topic *t)
 {
-    struct note *note = journal_note(s, NOTE_TOPIC);
-    if (note == NULL)
+    struct undo_record *undo = undo_log_add(s, UNDO_TOPIC);
+    if (undo == NULL)
         return NULL;
-    note->topic.topic = t;
-    note->topic.end = t->end;
-    note->topic.last_ms = t->last_ms;
-    note->topic.since_ms = t->since_ms;
-    note->topic.crc = t->count == 0 ? 0 : t->segments[t->count - 1].crc;
-    return note;
+    undo->topic.topic = t;
+    undo->topic.end = t->end;
+    undo->topic.last_ms = t->last_ms;
+    undo->topic.since_ms = t->since_ms;
+    undo->topic.crc = t->count == 0 ? 0 : t->segments[t->count - 1].crc;
+    return undo;
 }
 
 static void
@@ -133,15 +133,15 @@ add_segment(struct topic *t, const struct archive_segment *segment)
 }
 
 static void
-add_to_catalogue(struct topic *t, const struct record_publish *publish)
+add_to_manifest(struct topic *t, const struct record_publish *publish)
 {
-    if (publish->place.offset == 0)
+    if (publish->location.offset == 0)
         add_segment(t,
                     &(struct archive_segment){.start = t->end, .first_ms = t->last_ms});
     assert(t->count > t->first);
     struct archive_segment *last = &t->segments[t->count - 1];
-    assert(last->start.position == publish->place.segment &&
-           last->size_bytes == publish->place.offset &&
+    assert(last->start.position == publish->location.segment &&
+           last->size_bytes == publish->location.offset &&
            "the entry does not fit: another place in the archive");
     last->last_ms = t->last_ms;
     last->count++;
@@ -162,10 +162,10 @@ topic_publish(struct state *s,
     assert(envelope.sequence == t->end.sequence &&
            publish->fields.received_ms >= t->last_ms &&
            "the entry does not fit: not the topic's next message");
-    note_topic(s, t);
+    undo_topic(s, t);
     t->last_ms = publish->fields.received_ms;
-    if (publish->place.is_archived)
-        add_to_catalogue(t, publish);
+    if (publish->location.is_archived)
+        add_to_manifest(t, publish);
     else
         t->since_ms = t->last_ms + 1;
     t->end.sequence++;
@@ -175,7 +175,7 @@ topic_publish(struct state *s,
     struct blob *blob = NULL;
     LIST_FOREACH (node, &t->subscriptions) {
         struct subscription *sub = CONTAINER_OF(node, struct subscription, in_topic);
-        if (!subscription_takes(sub, &envelope.labels))
+        if (!subscription_matches(sub, &envelope.labels))
             continue;
         blob = blob == NULL ? message_blob_new(publish, false) : blob_get(blob);
         struct message *m = queue_publish(s, sub->queue, publish, blob);
@@ -186,7 +186,7 @@ topic_publish(struct state *s,
 
 /* The body is the segment's end, and a CRC is linear. */
 void
-topic_note_damage(struct topic *t, const struct record_publish *publish)
+topic_record_damage(struct topic *t, const struct record_publish *publish)
 {
     t->segments[t->count - 1].crc ^=
         crc32c(0, publish->body.data, publish->body.size) ^ publish->fields.body_crc;
@@ -206,12 +206,12 @@ topic_trim(struct state *s, struct queue *q, uint32_t count)
     struct topic *t = q->topic;
     assert(t != NULL && count > 0 && count <= t->count - t->first &&
            "the entry does not fit: fewer segments");
-    struct note *note = note_topic(s, t);
+    struct undo_record *undo = undo_topic(s, t);
     t->first += count;
     if (t->since_ms <= t->segments[t->first - 1].last_ms)
         t->since_ms = t->segments[t->first - 1].last_ms + 1;
-    if (note != NULL)
-        note->topic.dropped = count;
+    if (undo != NULL)
+        undo->topic.dropped = count;
     else
         remove_dropped(t, count);
 }
@@ -219,33 +219,33 @@ topic_trim(struct state *s, struct queue *q, uint32_t count)
 /* --- The journal --- */
 
 void
-topic_forget(const struct note *note)
+topic_forget(const struct undo_record *undo)
 {
-    if (note->topic.dropped > 0)
-        remove_dropped(note->topic.topic, note->topic.dropped);
+    if (undo->topic.dropped > 0)
+        remove_dropped(undo->topic.topic, undo->topic.dropped);
 }
 
 void
-topic_undo(const struct note *note)
+topic_undo(const struct undo_record *undo)
 {
-    struct topic *t = note->topic.topic;
-    if (t->end.position != note->topic.end.position) {
+    struct topic *t = undo->topic.topic;
+    if (t->end.position != undo->topic.end.position) {
         struct archive_segment *last = &t->segments[t->count - 1];
-        last->size_bytes = (uint32_t)(note->topic.end.position - last->start.position);
-        last->last_ms = note->topic.last_ms;
-        last->crc = note->topic.crc;
+        last->size_bytes = (uint32_t)(undo->topic.end.position - last->start.position);
+        last->last_ms = undo->topic.last_ms;
+        last->crc = undo->topic.crc;
         t->count -= --last->count == 0;
     }
-    t->first -= note->topic.dropped;
-    t->end = note->topic.end;
-    t->last_ms = note->topic.last_ms;
-    t->since_ms = note->topic.since_ms;
+    t->first -= undo->topic.dropped;
+    t->end = undo->topic.end;
+    t->last_ms = undo->topic.last_ms;
+    t->since_ms = undo->topic.since_ms;
 }
 
 /* --- Image and digest --- */
 
 void
-image_topic_put(struct bytes *out, const struct topic *t)
+snapshot_topic_put(struct bytes *out, const struct topic *t)
 {
     cursor_encode(out, (struct cursor){topic_seek(t, 0).position, t->end.sequence});
     bytes_put_u64(out, t->last_ms);
@@ -253,7 +253,7 @@ image_topic_put(struct bytes *out, const struct topic *t)
 }
 
 void
-image_segment_put(struct bytes *out, const struct archive_segment *segment)
+snapshot_segment_put(struct bytes *out, const struct archive_segment *segment)
 {
     cursor_encode(out, segment->start);
     bytes_put_u64(out, segment->first_ms);
@@ -265,23 +265,23 @@ image_segment_put(struct bytes *out, const struct archive_segment *segment)
 
 /* The archive is empty at first, and each segment moves its end. */
 enum status
-image_topic_get(struct state *s, struct queue *q, struct reader *r)
+snapshot_topic_get(struct state *s, struct queue *q, struct reader *r)
 {
     if (q == NULL || q->topic != NULL || q->subscription != NULL ||
         q->counts.messages > 0)
         return ST_CORRUPT;
-    topic_make(s, q);
+    topic_create(s, q);
     struct topic *t = q->topic;
     t->end = cursor_decode(r);
     t->last_ms = read_u64(r);
     t->since_ms = read_u64(r);
-    bool is_good = reader_done(r) && t->end.sequence > 0 &&
-                   t->last_ms < RECORD_TIME_LIMIT && t->since_ms <= t->last_ms + 1;
-    return is_good ? ST_OK : ST_CORRUPT;
+    bool is_valid = reader_done(r) && t->end.sequence > 0 &&
+                    t->last_ms < RECORD_TIME_LIMIT && t->since_ms <= t->last_ms + 1;
+    return is_valid ? ST_OK : ST_CORRUPT;
 }
 
 enum status
-image_segment_get(struct queue *q, struct reader *r)
+snapshot_segment_get(struct queue *q, struct reader *r)
 {
     struct topic *t = q == NULL ? NULL : q->topic;
     struct archive_segment segment = {.start = cursor_decode(r)};
@@ -305,8 +305,8 @@ uint64_t
 digest_topic(uint64_t h, const struct topic *t)
 {
     struct bytes all = {0};
-    image_topic_put(&all, t);
+    snapshot_topic_put(&all, t);
     for (uint32_t i = t->first; i < t->count; i++)
-        image_segment_put(&all, &t->segments[i]);
+        snapshot_segment_put(&all, &t->segments[i]);
     return digest_mix_taken(h, &all);
 }

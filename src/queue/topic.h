@@ -52,18 +52,19 @@ const struct archive_segment *topic_segment_at(const struct topic *t,
 struct cursor topic_seek(const struct topic *t, uint64_t from_ms);
 uint64_t topic_archive_bytes(const struct topic *t);
 /* Where the next message goes when it is accepted at that time. */
-struct archive_place topic_next_place(const struct queue *q, uint64_t received_ms);
+struct archive_location topic_next_location(const struct queue *q,
+                                            uint64_t received_ms);
 
 /* Takes the next message from bytes of an archive; ret_publish borrows from them.
  * ST_AGAIN: they end before it does. ST_CORRUPT: it is none, or its head is damaged;
- * for the body ask record_publish_is_whole(). A failure leaves bytes as they are. Any
+ * for the body ask record_publish_is_intact(). A failure leaves bytes as they are. Any
  * thread. */
 enum status topic_read_message(struct slice *bytes,
                                struct record_publish *ret_publish) MUST_USE;
 
 struct archived_record {
     uint32_t topic;
-    struct archive_place place;
+    struct archive_location location;
     struct slice encoded; /* borrowed from the entry */
 };
 
@@ -74,7 +75,7 @@ bool entry_next_archived(struct entry_reader *r, struct archived_record *ret_rec
 /* --- Verbs --- */
 
 /* A queue that has just been made becomes a topic. */
-void topic_make(struct state *s, struct queue *q);
+void topic_create(struct state *s, struct queue *q);
 /* publish->encoded must be set. waits_cb: is told of each copy; or NULL. */
 void topic_publish(struct state *s,
                    struct queue *q,
@@ -88,16 +89,16 @@ void topic_trim(struct state *s, struct queue *q, uint32_t count);
 
 /* The body of the message that was just archived is damaged (queue/salvage.h): the
  * catalogue gets the checksum of what was published. */
-void topic_note_damage(struct topic *t, const struct record_publish *publish);
-struct note;
-void topic_forget(const struct note *note);
-void topic_undo(const struct note *note);
-void image_topic_put(struct bytes *out, const struct topic *t);
-void image_segment_put(struct bytes *out, const struct archive_segment *segment);
+void topic_record_damage(struct topic *t, const struct record_publish *publish);
+struct undo_record;
+void topic_forget(const struct undo_record *undo);
+void topic_undo(const struct undo_record *undo);
+void snapshot_topic_put(struct bytes *out, const struct topic *t);
+void snapshot_segment_put(struct bytes *out, const struct archive_segment *segment);
 /* Both are of the queue that was read last, which may be NULL. */
 enum status
-image_topic_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
-enum status image_segment_get(struct queue *q, struct reader *r) MUST_USE;
+snapshot_topic_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
+enum status snapshot_segment_get(struct queue *q, struct reader *r) MUST_USE;
 uint64_t digest_topic(uint64_t h, const struct topic *t);
 
 #endif

@@ -37,7 +37,7 @@ struct subscription_fields {
 
 /* Messages from the archive for one subscription. */
 struct record_feed {
-    struct uuid run;      /* a replay; all zero: the subscription catches up */
+    struct uuid task;     /* a replay; all zero: the subscription catches up */
     struct cursor cursor; /* where that goes on */
     uint64_t order;       /* of the first one; the next ones follow by one */
     uint32_t count; /* how many; a dry replay has the count without the messages */

@@ -4,7 +4,7 @@
  * end: so a ring. It holds what at most a few entries in flight have changed. What is
  * done with a note is in rollback.c; here is only where notes are kept.
  *
- * Base: applied and stamp_ms of the state before the oldest note. It is read when a
+ * Base: applied and timestamp_ms of the state before the oldest note. It is read when a
  * note comes into an empty ring, and moves on with each mark that is committed. */
 #include "queue/undo.h"
 
@@ -19,25 +19,25 @@
 #include <assert.h>
 #include <string.h>
 
-#define RING_LEAST 256u
+#define RING_MIN 256u
 
-struct journal {
-    struct note *ring;
+struct undo_log {
+    struct undo_record *ring;
     size_t capacity; /* a power of two, or 0 */
     size_t first;
     size_t count;
     uint64_t base_index;
-    uint64_t base_stamp_ms;
+    uint64_t base_timestamp_ms;
 };
 
-struct journal *
-journal_new(void)
+struct undo_log *
+undo_log_new(void)
 {
-    return mem_calloc(1, sizeof(struct journal));
+    return mem_calloc(1, sizeof(struct undo_log));
 }
 
 void
-journal_free(struct journal *j)
+undo_log_free(struct undo_log *j)
 {
     if (j == NULL)
         return;
@@ -47,23 +47,23 @@ journal_free(struct journal *j)
 }
 
 bool
-journal_is_empty(const struct journal *j)
+undo_log_is_empty(const struct undo_log *j)
 {
     return j->count == 0;
 }
 
-static struct note *
-at(const struct journal *j, size_t position)
+static struct undo_record *
+at(const struct undo_log *j, size_t position)
 {
     assert(position < j->count);
     return &j->ring[(j->first + position) & (j->capacity - 1)];
 }
 
 static void
-grow(struct journal *j)
+grow(struct undo_log *j)
 {
-    size_t capacity = j->capacity == 0 ? RING_LEAST : j->capacity * 2;
-    struct note *ring = mem_alloc(capacity * sizeof *ring);
+    size_t capacity = j->capacity == 0 ? RING_MIN : j->capacity * 2;
+    struct undo_record *ring = mem_alloc(capacity * sizeof *ring);
     for (size_t i = 0; i < j->count; i++)
         ring[i] = *at(j, i);
     mem_free(j->ring);
@@ -72,37 +72,37 @@ grow(struct journal *j)
     j->first = 0;
 }
 
-struct note *
-journal_note(struct state *s, enum note_kind kind)
+struct undo_record *
+undo_log_add(struct state *s, enum undo_kind kind)
 {
-    struct journal *j = s->journal;
+    struct undo_log *j = s->undo_log;
     if (j == NULL)
         return NULL;
     if (j->count == 0)
-        journal_set_base(j, s->applied, s->stamp_ms);
+        undo_log_set_base(j, s->applied, s->timestamp_ms);
     if (j->count == j->capacity)
         grow(j);
     j->count++;
-    struct note *note = at(j, j->count - 1);
-    memset(note, 0, sizeof *note);
-    note->kind = kind;
-    return note;
+    struct undo_record *undo = at(j, j->count - 1);
+    memset(undo, 0, sizeof *undo);
+    undo->kind = kind;
+    return undo;
 }
 
-struct note *
-journal_oldest(struct journal *j)
+struct undo_record *
+undo_log_oldest(struct undo_log *j)
 {
     return j->count == 0 ? NULL : at(j, 0);
 }
 
-struct note *
-journal_newest(struct journal *j)
+struct undo_record *
+undo_log_newest(struct undo_log *j)
 {
     return j->count == 0 ? NULL : at(j, j->count - 1);
 }
 
 void
-journal_drop_oldest(struct journal *j)
+undo_log_drop_oldest(struct undo_log *j)
 {
     assert(j->count > 0);
     j->first = (j->first + 1) & (j->capacity - 1);
@@ -110,21 +110,21 @@ journal_drop_oldest(struct journal *j)
 }
 
 void
-journal_drop_newest(struct journal *j)
+undo_log_drop_newest(struct undo_log *j)
 {
     assert(j->count > 0);
     j->count--;
 }
 
 size_t
-journal_committed(const struct journal *j, uint64_t index)
+undo_log_committed(const struct undo_log *j, uint64_t index)
 {
     size_t committed = 0;
     for (size_t i = 0; i < j->count; i++) {
-        const struct note *note = at(j, i);
-        if (note->kind != NOTE_MARK)
+        const struct undo_record *undo = at(j, i);
+        if (undo->kind != UNDO_MARK)
             continue;
-        if (note->mark.index > index)
+        if (undo->mark.index > index)
             break;
         committed = i + 1;
     }
@@ -132,34 +132,35 @@ journal_committed(const struct journal *j, uint64_t index)
 }
 
 void
-journal_base(const struct journal *j, uint64_t *ret_index, uint64_t *ret_stamp_ms)
+undo_log_base(const struct undo_log *j, uint64_t *ret_index, uint64_t *ret_timestamp_ms)
 {
     *ret_index = j->base_index;
-    *ret_stamp_ms = j->base_stamp_ms;
+    *ret_timestamp_ms = j->base_timestamp_ms;
 }
 
 void
-journal_set_base(struct journal *j, uint64_t index, uint64_t stamp_ms)
+undo_log_set_base(struct undo_log *j, uint64_t index, uint64_t timestamp_ms)
 {
     j->base_index = index;
-    j->base_stamp_ms = stamp_ms;
+    j->base_timestamp_ms = timestamp_ms;
 }
 
 void
-journal_mark(struct state *s, uint64_t index, uint64_t stamp_ms)
+undo_log_mark(struct state *s, uint64_t index, uint64_t timestamp_ms)
 {
-    assert(s->journal != NULL);
-    assert(index >= s->applied && stamp_ms >= s->stamp_ms);
-    struct note *newest = journal_newest(s->journal);
-    bool is_marked = newest != NULL && newest->kind == NOTE_MARK &&
-                     newest->mark.index == index && newest->mark.stamp_ms == stamp_ms;
+    assert(s->undo_log != NULL);
+    assert(index >= s->applied && timestamp_ms >= s->timestamp_ms);
+    struct undo_record *newest = undo_log_newest(s->undo_log);
+    bool is_marked = newest != NULL && newest->kind == UNDO_MARK &&
+                     newest->mark.index == index &&
+                     newest->mark.timestamp_ms == timestamp_ms;
     if (is_marked)
         return;
-    struct note *note = journal_note(s, NOTE_MARK);
-    note->mark.index = index;
-    note->mark.stamp_ms = stamp_ms;
+    struct undo_record *undo = undo_log_add(s, UNDO_MARK);
+    undo->mark.index = index;
+    undo->mark.timestamp_ms = timestamp_ms;
     s->applied = index;
-    s->stamp_ms = stamp_ms;
+    s->timestamp_ms = timestamp_ms;
 }
 
 /* What becomes of the journal's notes: a commit forgets them and frees what is gone for
@@ -167,82 +168,83 @@ journal_mark(struct state *s, uint64_t index, uint64_t stamp_ms)
 
 /* The change stands. */
 static void
-forget(struct state *s, const struct note *note)
+forget(struct state *s, const struct undo_record *undo)
 {
-    switch (note->kind) {
-    case NOTE_MARK:
-        journal_set_base(s->journal, note->mark.index, note->mark.stamp_ms);
+    switch (undo->kind) {
+    case UNDO_MARK:
+        undo_log_set_base(s->undo_log, undo->mark.index, undo->mark.timestamp_ms);
         break;
-    case NOTE_MESSAGE:
-        if (note->message.is_gone)
-            message_free(s, note->message.message);
+    case UNDO_MESSAGE:
+        if (undo->message.is_gone)
+            message_free(s, undo->message.message);
         break;
-    case NOTE_SESSION_GONE:
-        mem_free(note->session.session);
+    case UNDO_SESSION_GONE:
+        mem_free(undo->session.session);
         break;
-    case NOTE_QUEUE_GONE:
-        queue_unpin(s, note->queue.queue);
+    case UNDO_QUEUE_GONE:
+        queue_unpin(s, undo->queue.queue);
         break;
-    case NOTE_EVENT_GONE:
-        mem_free(note->event);
+    case UNDO_EVENT_GONE:
+        mem_free(undo->event);
         break;
-    case NOTE_LOGIN:
-        mem_free(note->login.old);
+    case UNDO_LOGIN:
+        mem_free(undo->login.old);
         break;
-    case NOTE_ACCESS:
-        mem_free_secret(note->access.old);
+    case UNDO_ACCESS:
+        mem_free_secret(undo->access.old);
         break;
-    case NOTE_TEXT:
-        blob_put(note->text.old);
+    case UNDO_TEXT:
+        blob_put(undo->text.old);
         break;
-    case NOTE_DEDUP:
-        if (!note->dedup.is_new)
-            mem_free(note->dedup.dedup);
+    case UNDO_DEDUP:
+        if (!undo->dedup.is_new)
+            mem_free(undo->dedup.dedup);
         break;
-    case NOTE_RUNS:
-        mem_free(note->runs.old);
+    case UNDO_TASKS:
+        mem_free(undo->tasks.old);
         break;
-    case NOTE_TOPIC:
-        topic_forget(note);
+    case UNDO_TOPIC:
+        topic_forget(undo);
         break;
-    case NOTE_SUBSCRIPTION:
-        mem_free(note->subscription.old);
+    case UNDO_SUBSCRIPTION:
+        mem_free(undo->subscription.old);
         break;
-    case NOTE_TRIM:
-        history_free(note->history.cut);
+    case UNDO_TRIM:
+        stats_history_free(undo->history.cut);
         break;
-    case NOTE_SESSION:
-    case NOTE_SESSION_NEW:
-    case NOTE_QUEUE_NEW:
-    case NOTE_EVENT_NEW:
-    case NOTE_NOTICED:
-    case NOTE_SETTING:
-    case NOTE_ROW:
-    case NOTE_EPOCH:
-    case NOTE_FORMAT_VERSION:
-    case NOTE_TRAIL:
+    case UNDO_SESSION:
+    case UNDO_SESSION_NEW:
+    case UNDO_QUEUE_NEW:
+    case UNDO_EVENT_NEW:
+    case UNDO_NOTIFIED:
+    case UNDO_SETTING:
+    case UNDO_ROW:
+    case UNDO_EPOCH:
+    case UNDO_FORMAT_VERSION:
+    case UNDO_MSG_HISTORY:
         break;
     }
 }
 
 static void
-undo_message(struct state *s, struct message *m, const struct message_spot *old)
+undo_message(struct state *s, struct message *m, const struct message_position *old)
 {
-    if (s->image != NULL)
-        image_touch(s->image, m);
-    if (m->place == PLACE_NONE)
-        m->image_mark = s->image_mark; /* gone when the image began, or in it already */
-    if (m->place == PLACE_HELD)
-        m->holder->next_held = m->held_order;
-    place_message(m, old);
-    if (old->place == PLACE_NONE)
+    if (s->snapshot != NULL)
+        snapshot_touch(s->snapshot, m);
+    if (m->state == MESSAGE_NONE)
+        m->snapshot_generation =
+            s->snapshot_generation; /* gone when the image began, or in it already */
+    if (m->state == MESSAGE_UNACKED)
+        m->consumer->next_unacked = m->unacked_order;
+    index_move_message(m, old);
+    if (old->state == MESSAGE_NONE)
         message_free(s, m);
 }
 
 static void
 undo_session_new(struct session *x, uint64_t old_next)
 {
-    unplace_session(x);
+    index_remove_session(x);
     x->queue->next_session = old_next;
     mem_free(x);
 }
@@ -250,7 +252,7 @@ undo_session_new(struct session *x, uint64_t old_next)
 static void
 undo_queue_new(struct state *s, struct queue *q, uint32_t old_next)
 {
-    unplace_queue(s, q);
+    index_remove_queue(s, q);
     s->next_queue = old_next;
     queue_unpin(s, q);
 }
@@ -258,7 +260,7 @@ undo_queue_new(struct state *s, struct queue *q, uint32_t old_next)
 static void
 undo_queue_gone(struct state *s, struct queue *q)
 {
-    place_queue(s, q);
+    index_add_queue(s, q);
     queue_unpin(s, q); /* the journal's */
 }
 
@@ -266,106 +268,106 @@ static void
 undo_dedup(struct state *s, struct queue *q, struct dedup *d, bool is_new)
 {
     if (!is_new) {
-        d->image_mark = s->image_mark; /* as in undo_message() */
-        dedup_place(s, q, d);
+        d->snapshot_generation = s->snapshot_generation; /* as in undo_message() */
+        dedup_insert(s, q, d);
         return;
     }
-    if (s->image != NULL)
-        image_touch_dedup(s->image, q, d);
-    dedup_unplace(s, q, d);
+    if (s->snapshot != NULL)
+        snapshot_touch_dedup(s->snapshot, q, d);
+    dedup_remove(s, q, d);
     mem_free(d);
 }
 
 static void
-undo(struct state *s, const struct note *note)
+undo_one(struct state *s, const struct undo_record *undo)
 {
-    switch (note->kind) {
-    case NOTE_MARK:
+    switch (undo->kind) {
+    case UNDO_MARK:
         break;
-    case NOTE_MESSAGE:
-        undo_message(s, note->message.message, &note->message.old);
+    case UNDO_MESSAGE:
+        undo_message(s, undo->message.message, &undo->message.old);
         break;
-    case NOTE_SESSION:
-        session_set_fields(note->session.session, &note->session.old);
+    case UNDO_SESSION:
+        session_set_fields(undo->session.session, &undo->session.old);
         break;
-    case NOTE_SESSION_NEW:
-        undo_session_new(note->session_new.session, note->session_new.old_next);
+    case UNDO_SESSION_NEW:
+        undo_session_new(undo->session_new.session, undo->session_new.old_next);
         break;
-    case NOTE_SESSION_GONE:
-        place_session(note->session.session);
+    case UNDO_SESSION_GONE:
+        index_add_session(undo->session.session);
         break;
-    case NOTE_QUEUE_NEW:
-        undo_queue_new(s, note->queue.queue, note->queue.old_next);
+    case UNDO_QUEUE_NEW:
+        undo_queue_new(s, undo->queue.queue, undo->queue.old_next);
         break;
-    case NOTE_QUEUE_GONE:
-        undo_queue_gone(s, note->queue.queue);
+    case UNDO_QUEUE_GONE:
+        undo_queue_gone(s, undo->queue.queue);
         break;
-    case NOTE_EVENT_NEW:
-    case NOTE_EVENT_GONE:
-    case NOTE_NOTICED:
-        events_undo(s, note);
+    case UNDO_EVENT_NEW:
+    case UNDO_EVENT_GONE:
+    case UNDO_NOTIFIED:
+        events_undo(s, undo);
         break;
-    case NOTE_LOGIN:
-        note->login.queue->logins[note->login.role] = note->login.old[0].login;
-        note->login.queue->kept_logins[note->login.role] = note->login.old[1];
-        mem_free(note->login.old);
-        s->directory_version++;
+    case UNDO_LOGIN:
+        undo->login.queue->logins[undo->login.role] = undo->login.old[0].login;
+        undo->login.queue->previous_logins[undo->login.role] = undo->login.old[1];
+        mem_free(undo->login.old);
+        s->queue_cache_version++;
         break;
-    case NOTE_SETTING:
-        place_setting(note->setting.queue, note->setting.id, note->setting.old);
-        note->setting.queue->changed_ms = note->setting.old_changed_ms;
-        note->setting.queue->changed = ++s->directory_version;
+    case UNDO_SETTING:
+        index_set_setting(undo->setting.queue, undo->setting.id, undo->setting.old);
+        undo->setting.queue->changed_ms = undo->setting.old_changed_ms;
+        undo->setting.queue->changed = ++s->queue_cache_version;
         break;
-    case NOTE_ROW:
-        history_remove_last(note->history.history);
+    case UNDO_ROW:
+        stats_history_remove_last(undo->history.history);
         break;
-    case NOTE_TRIM:
-        history_uncut(note->history.history, note->history.cut);
+    case UNDO_TRIM:
+        stats_history_uncut(undo->history.history, undo->history.cut);
         break;
-    case NOTE_EPOCH:
-        s->epoch_leader = note->epoch.old_leader;
-        s->epoch_floor_ms = note->epoch.old_floor_ms;
+    case UNDO_EPOCH:
+        s->epoch_leader = undo->epoch.old_leader;
+        s->epoch_floor_ms = undo->epoch.old_floor_ms;
         break;
-    case NOTE_ACCESS:
-        access_replace(s, note->access.now, note->access.old);
-        mem_free_secret(note->access.now);
+    case UNDO_ACCESS:
+        access_replace(s, undo->access.now, undo->access.old);
+        mem_free_secret(undo->access.now);
         break;
-    case NOTE_DEDUP:
-        undo_dedup(s, note->dedup.queue, note->dedup.dedup, note->dedup.is_new);
+    case UNDO_DEDUP:
+        undo_dedup(s, undo->dedup.queue, undo->dedup.dedup, undo->dedup.is_new);
         break;
-    case NOTE_RUNS:
-        mem_free(note->runs.queue->runs);
-        note->runs.queue->runs = note->runs.old;
+    case UNDO_TASKS:
+        mem_free(undo->tasks.queue->tasks);
+        undo->tasks.queue->tasks = undo->tasks.old;
         break;
-    case NOTE_TOPIC:
-        topic_undo(note);
+    case UNDO_TOPIC:
+        topic_undo(undo);
         break;
-    case NOTE_SUBSCRIPTION:
-        *note->subscription.fields = *note->subscription.old;
-        mem_free(note->subscription.old);
+    case UNDO_SUBSCRIPTION:
+        *undo->subscription.fields = *undo->subscription.old;
+        mem_free(undo->subscription.old);
         break;
-    case NOTE_FORMAT_VERSION:
-        s->format_version = note->format_version.old;
+    case UNDO_FORMAT_VERSION:
+        s->format_version = undo->format_version.old;
         break;
-    case NOTE_TEXT:
-        trail_undo_text(s, note->text.message, note->text.old);
+    case UNDO_TEXT:
+        msg_history_undo_text(s, undo->text.message, undo->text.old);
         break;
-    case NOTE_TRAIL:
-        if (s->image != NULL)
-            image_touch(s->image, note->trail.message);
-        trail_undo(note->trail.message,
-                   note->trail.has_lost ? &note->trail.lost : NULL);
+    case UNDO_MSG_HISTORY:
+        if (s->snapshot != NULL)
+            snapshot_touch(s->snapshot, undo->msg_history.message);
+        msg_history_undo(undo->msg_history.message,
+                         undo->msg_history.has_lost ? &undo->msg_history.lost : NULL);
         break;
     }
 }
 
 void
-journal_commit(struct state *s, uint64_t index)
+undo_log_commit(struct state *s, uint64_t index)
 {
-    assert(s->journal != NULL);
-    for (size_t left = journal_committed(s->journal, index); left > 0; left--) {
-        forget(s, journal_oldest(s->journal));
-        journal_drop_oldest(s->journal);
+    assert(s->undo_log != NULL);
+    for (size_t left = undo_log_committed(s->undo_log, index); left > 0; left--) {
+        forget(s, undo_log_oldest(s->undo_log));
+        undo_log_drop_oldest(s->undo_log);
     }
 }
 
@@ -381,18 +383,18 @@ has_volatile(const struct state *s)
 }
 
 void
-journal_rollback(struct state *s)
+undo_log_rollback(struct state *s)
 {
-    struct journal *j = s->journal;
+    struct undo_log *j = s->undo_log;
     assert(j != NULL);
     assert(!has_volatile(s) && "messages of durability 0 are dropped first");
-    if (journal_is_empty(j))
+    if (undo_log_is_empty(j))
         return;
-    struct note *newest;
-    while ((newest = journal_newest(j)) != NULL) {
-        struct note note = *newest;
-        journal_drop_newest(j);
-        undo(s, &note);
+    struct undo_record *newest;
+    while ((newest = undo_log_newest(j)) != NULL) {
+        struct undo_record undo = *newest;
+        undo_log_drop_newest(j);
+        undo_one(s, &undo);
     }
-    journal_base(j, &s->applied, &s->stamp_ms);
+    undo_log_base(j, &s->applied, &s->timestamp_ms);
 }

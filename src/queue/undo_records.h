@@ -11,48 +11,48 @@
 #include "queue/message_history.h"
 #include "queue/undo.h"
 
-enum note_kind {
-    NOTE_MARK,         /* an entry ends here */
-    NOTE_MESSAGE,      /* was elsewhere, or nowhere */
-    NOTE_SESSION,      /* had other fields */
-    NOTE_SESSION_NEW,  /* was not there */
-    NOTE_SESSION_GONE, /* was there */
-    NOTE_QUEUE_NEW,
-    NOTE_QUEUE_GONE,
-    NOTE_EVENT_NEW,
-    NOTE_EVENT_GONE,
-    NOTE_NOTICED,
-    NOTE_LOGIN,
-    NOTE_SETTING,
-    NOTE_ROW,  /* a history had one row less */
-    NOTE_TRIM, /* a history had more days */
-    NOTE_EPOCH,
-    NOTE_FORMAT_VERSION,
-    NOTE_TRAIL,        /* a message had one event less */
-    NOTE_TEXT,         /* its trail had another text, or none */
-    NOTE_ACCESS,       /* an access key was another one, or none */
-    NOTE_DEDUP,        /* a dedupid was there, or was not */
-    NOTE_RUNS,         /* a queue had other runs */
-    NOTE_TOPIC,        /* had one message less, or more segments */
-    NOTE_SUBSCRIPTION, /* had other fields */
+enum undo_kind {
+    UNDO_MARK,         /* an entry ends here */
+    UNDO_MESSAGE,      /* was elsewhere, or nowhere */
+    UNDO_SESSION,      /* had other fields */
+    UNDO_SESSION_NEW,  /* was not there */
+    UNDO_SESSION_GONE, /* was there */
+    UNDO_QUEUE_NEW,
+    UNDO_QUEUE_GONE,
+    UNDO_EVENT_NEW,
+    UNDO_EVENT_GONE,
+    UNDO_NOTIFIED,
+    UNDO_LOGIN,
+    UNDO_SETTING,
+    UNDO_ROW,  /* a history had one row less */
+    UNDO_TRIM, /* a history had more days */
+    UNDO_EPOCH,
+    UNDO_FORMAT_VERSION,
+    UNDO_MSG_HISTORY,  /* a message had one event less */
+    UNDO_TEXT,         /* its trail had another text, or none */
+    UNDO_ACCESS,       /* an access key was another one, or none */
+    UNDO_DEDUP,        /* a dedupid was there, or was not */
+    UNDO_TASKS,        /* a queue had other runs */
+    UNDO_TOPIC,        /* had one message less, or more segments */
+    UNDO_SUBSCRIPTION, /* had other fields */
 };
 
-struct note {
-    enum note_kind kind;
+struct undo_record {
+    enum undo_kind kind;
     union {
         struct {
             uint64_t index;
-            uint64_t stamp_ms;
+            uint64_t timestamp_ms;
         } mark;
         struct {
             struct message *message;
-            struct message_spot old;
-            bool is_gone; /* it went to PLACE_NONE: freed at commit */
+            struct message_position old;
+            bool is_gone; /* it went to MESSAGE_NONE: freed at commit */
         } message;
         struct {
             struct session *session;
             struct session_fields old;
-        } session; /* NOTE_SESSION; _NEW and _GONE use the pointer */
+        } session; /* UNDO_SESSION; _NEW and _GONE use the pointer */
         struct {
             struct session *session;
             uint64_t old_next;
@@ -63,7 +63,7 @@ struct note {
         } queue; /* _NEW, _GONE */
         struct {
             struct queue *queue;
-            struct kept_login *old; /* owned: [0] the login, [1] what was kept */
+            struct previous_login *old; /* owned: [0] the login, [1] what was kept */
             enum login_role role;
         } login;
         struct {
@@ -73,8 +73,8 @@ struct note {
             uint64_t old_changed_ms;
         } setting;
         struct {
-            struct history *history;
-            struct history *cut; /* NOTE_TRIM: owned */
+            struct stats_history *history;
+            struct stats_history *cut; /* UNDO_TRIM: owned */
         } history;
         struct {
             uint64_t old_leader;
@@ -83,14 +83,14 @@ struct note {
         struct {
             uint32_t old;
         } format_version;
-        struct kept_event *event; /* _NEW; _GONE: owned */
+        struct stored_event *event; /* _NEW; _GONE: owned */
         struct {
             struct queue *queue;
-            struct noticed old;
-        } noticed;
+            struct notified old;
+        } notified;
         struct {
-            struct kept_access *old; /* owned */
-            struct kept_access *now; /* in the state */
+            struct stored_access *old; /* owned */
+            struct stored_access *now; /* in the state */
         } access;
         struct {
             struct queue *queue;
@@ -99,8 +99,8 @@ struct note {
         } dedup;
         struct {
             struct queue *queue;
-            struct runs *old; /* owned */
-        } runs;
+            struct task_list *old; /* owned */
+        } tasks;
         struct {
             struct topic *topic;
             struct cursor end;
@@ -115,9 +115,9 @@ struct note {
         } subscription;
         struct {
             struct message *message;
-            struct trail_event lost;
+            struct msg_history_event lost;
             bool has_lost;
-        } trail;
+        } msg_history;
         struct {
             struct message *message;
             struct blob *old; /* owned */
@@ -127,16 +127,18 @@ struct note {
 
 /* A zeroed note at the end, to be filled; NULL when the state has no journal. Valid
  * until the next one. */
-struct note *journal_note(struct state *s, enum note_kind kind);
+struct undo_record *undo_log_add(struct state *s, enum undo_kind kind);
 /* The oldest, the newest (NULL when empty), and taking them off. */
-struct note *journal_oldest(struct journal *j);
-struct note *journal_newest(struct journal *j);
-void journal_drop_oldest(struct journal *j);
-void journal_drop_newest(struct journal *j);
+struct undo_record *undo_log_oldest(struct undo_log *j);
+struct undo_record *undo_log_newest(struct undo_log *j);
+void undo_log_drop_oldest(struct undo_log *j);
+void undo_log_drop_newest(struct undo_log *j);
 /* How many notes there are up to and including the last mark at or below index. */
-size_t journal_committed(const struct journal *j, uint64_t index);
+size_t undo_log_committed(const struct undo_log *j, uint64_t index);
 /* Where the state was before the oldest note. */
-void journal_base(const struct journal *j, uint64_t *ret_index, uint64_t *ret_stamp_ms);
-void journal_set_base(struct journal *j, uint64_t index, uint64_t stamp_ms);
+void undo_log_base(const struct undo_log *j,
+                   uint64_t *ret_index,
+                   uint64_t *ret_timestamp_ms);
+void undo_log_set_base(struct undo_log *j, uint64_t index, uint64_t timestamp_ms);
 
 #endif

@@ -72,7 +72,7 @@ waiting_add(struct queue *q, struct message *m)
 }
 
 void
-waiting_take(struct queue *q, struct message *m)
+waiting_remove(struct queue *q, struct message *m)
 {
     tree_remove(&q->waiting, &m->in_waiting);
 }
@@ -87,7 +87,7 @@ waiting_is_taken(const struct queue *q, const struct message *m)
 }
 
 struct message *
-waiting_ripe(const struct queue *q, const struct message *after, uint64_t now_ms)
+waiting_due(const struct queue *q, const struct message *after, uint64_t now_ms)
 {
     struct message *m = after == NULL ? waiting_first(q) : waiting_next(after);
     while (m != NULL && m->ready_ms > now_ms)
@@ -98,7 +98,7 @@ waiting_ripe(const struct queue *q, const struct message *after, uint64_t now_ms
 struct message *
 waiting_ready(const struct queue *q, uint64_t now_ms)
 {
-    return keys_are_used(q) ? keys_ready(q, now_ms) : waiting_ripe(q, NULL, now_ms);
+    return keys_are_used(q) ? keys_ready(q, now_ms) : waiting_due(q, NULL, now_ms);
 }
 
 struct message *
@@ -110,9 +110,9 @@ waiting_ready_beside(const struct queue *q, const struct message *m, uint64_t no
 }
 
 bool
-waiting_may_be_held(const struct message *m)
+waiting_may_be_unacked(const struct message *m)
 {
-    return !keys_are_used(m->queue) || keys_have_room(m);
+    return !keys_are_used(m->queue) || keys_have_capacity(m);
 }
 
 uint64_t
@@ -174,6 +174,6 @@ waiting_walk_resume(const struct queue *q, const struct waiting_walk *walk)
 struct message *
 waiting_walk_next(struct waiting_walk *walk, const struct message *m)
 {
-    walk->last = (struct waiting_place){m->fields, m->ready_ms, m->order};
+    walk->last = (struct waiting_position){m->fields, m->ready_ms, m->order};
     return within(m->queue, walk, waiting_next(m));
 }

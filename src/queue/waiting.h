@@ -9,7 +9,7 @@
 /* Of a queue's own: src/queue/index*.c. */
 void waiting_init(struct tree *waiting);
 void waiting_add(struct queue *q, struct message *m);
-void waiting_take(struct queue *q, struct message *m);
+void waiting_remove(struct queue *q, struct message *m);
 /* Another one stands where m, which is in no place yet, would: its order is taken. */
 bool waiting_is_taken(const struct queue *q, const struct message *m);
 
@@ -22,9 +22,9 @@ waiting_ready_beside(const struct queue *q, const struct message *m, uint64_t no
 /* All whose time has come, whatever their keys allow: the one that follows `after`, or (NULL)
  * the first. */
 struct message *
-waiting_ripe(const struct queue *q, const struct message *after, uint64_t now_ms);
+waiting_due(const struct queue *q, const struct message *after, uint64_t now_ms);
 /* Its key allows that m, which waits, is held out of its turn: by its last holder. */
-bool waiting_may_be_held(const struct message *m);
+bool waiting_may_be_unacked(const struct message *m);
 /* The first time after after_ms at which one is or will be ready; UINT64_MAX: none. */
 uint64_t waiting_next_ms(const struct queue *q, uint64_t after_ms);
 
@@ -37,7 +37,7 @@ struct message *waiting_next(const struct message *m);
 struct waiting_walk {
     uint64_t after_ms;
     uint64_t until_ms;
-    struct waiting_place {
+    struct waiting_position {
         struct message_fields fields;
         uint64_t ready_ms;
         uint64_t order;

@@ -13,7 +13,7 @@
 #define WRITE_BYTES   (1u << 20)
 #define WRITE_MS      100
 #define ENTRY_BYTES   128 /* of memory, beside its payload */
-#define LOOK_MS       500
+#define POLL_MS       500
 #define REPORT_MS     3000
 #define STALLED_MS    5000 /* above REPORT_MS: no peer relies on a node that is stalled */
 #define FRAMES        32   /* wait for the keeper at most; who sent more asks again */
@@ -44,7 +44,7 @@ archiving_close(struct replica *r)
 {
     post_write(&r->archiving);
     archive_job_free(r->archiving.listing);
-    mem_free(r->archiving.told);
+    mem_free(r->archiving.reported);
 }
 
 /* --- what comes back --- */
@@ -52,22 +52,22 @@ archiving_close(struct replica *r)
 static void
 send_frame(struct replica *r, uint64_t peer, const struct blob *body)
 {
-    const struct rlog_frame frame = {.kind = ARCHIVE_FRAME, .head = blob_slice(body)};
+    const struct rlog_frame frame = {.kind = ARCHIVE_FRAME, .header = blob_slice(body)};
     r->callbacks.send_cb(r->callbacks.ctx, peer, &frame);
 }
 
 static void
-take_look(struct replica *r, const struct archive_job *job)
+take_poll(struct replica *r, const struct archive_job *job)
 {
     const struct archive_frame frame = {.type = ARCHIVE_FRAME_REPORT,
-                                        .report = job->look.status.report};
+                                        .report = job->poll.status.report};
     struct blob *body = archive_frame_encode(&frame);
-    r->archiving.looked = job->number;
-    r->archiving.status = job->look.status;
-    if (!job->look.status.is_failing)
+    r->archiving.polled = job->seq;
+    r->archiving.status = job->poll.status;
+    if (!job->poll.status.is_failing)
         r->archiving.awaited_ms = 0;
-    for (uint32_t i = 0; i < job->look.view.peer_count; i++)
-        send_frame(r, job->look.view.peers[i], body);
+    for (uint32_t i = 0; i < job->poll.view.peer_count; i++)
+        send_frame(r, job->poll.view.peers[i], body);
     blob_put(body);
 }
 
@@ -80,14 +80,14 @@ take_job(struct replica *r, struct archive_job *job)
         a->waiting_bytes -= job->write.size_bytes;
         break;
     case ARCHIVE_SYNC:
-        a->synced = job->number;
+        a->synced = job->seq;
         break;
     case ARCHIVE_READ:
         broker_archive_was_read(r->broker, job->read.id, job->bytes);
         job->bytes = NULL;
         break;
-    case ARCHIVE_LOOK:
-        take_look(r, job);
+    case ARCHIVE_STATUS:
+        take_poll(r, job);
         break;
     case ARCHIVE_RECEIVE:
         a->waiting_frames--;
@@ -96,7 +96,7 @@ take_job(struct replica *r, struct archive_job *job)
         send_frame(r, job->peer, job->bytes);
         break;
     case ARCHIVE_LIST:
-    case ARCHIVE_DOUBT:
+    case ARCHIVE_SUSPECT:
         break;
     }
 }
@@ -142,7 +142,7 @@ archiving_applied(struct replica *r, const struct rlog_entry *entry)
     job->write.size_bytes += entry->size + ENTRY_BYTES;
     if (job->write.count == WRITE_ENTRIES || job->write.size_bytes >= WRITE_BYTES)
         post_write(a);
-    while (a->waiting_bytes > ARCHIVING_MOST_BYTES)
+    while (a->waiting_bytes > ARCHIVING_MAX_BYTES)
         take_jobs(r, true);
 }
 
@@ -153,7 +153,7 @@ archiving_sync(struct replica *r)
     if (!a->is_active)
         return;
     struct archive_job *job = archive_job_new(ARCHIVE_SYNC);
-    job->number = ++a->syncs;
+    job->seq = ++a->syncs;
     post(a, job);
 }
 
@@ -169,11 +169,11 @@ static void
 post_listing(struct archiving *a)
 {
     const struct archive_listing *l = &a->listing->listing;
-    mem_free(a->told);
-    a->told = mem_alloc(l->topic_count * sizeof *a->told);
-    a->told_count = l->topic_count;
-    a->told_next_queue = l->next_queue;
-    memcpy(a->told, l->topics, l->topic_count * sizeof *a->told);
+    mem_free(a->reported);
+    a->reported = mem_alloc(l->topic_count * sizeof *a->reported);
+    a->reported_count = l->topic_count;
+    a->reported_next_queue = l->next_queue;
+    memcpy(a->reported, l->topics, l->topic_count * sizeof *a->reported);
     post(a, a->listing);
     a->listing = NULL;
 }
@@ -190,11 +190,11 @@ begin_listing(struct replica *r)
 {
     struct archiving *a = &r->archiving;
     a->listing = archive_job_new(ARCHIVE_LIST);
-    bool has_changed =
-        archive_listing_make(r->state, a->told, a->told_count, &a->listing->listing);
+    bool has_changed = archive_listing_make(r->state, a->reported, a->reported_count,
+                                            &a->listing->listing);
     a->listing->listing.is_of_start = !r->restore.is_open;
     /* A topic may have come and gone since the last one. */
-    if (!has_changed && a->told_next_queue == r->state->next_queue) {
+    if (!has_changed && a->reported_next_queue == r->state->next_queue) {
         drop_listing(a);
     } else if (r->phase == PHASE_LEADING) {
         a->lead_count = r->lead_count;
@@ -205,7 +205,7 @@ begin_listing(struct replica *r)
 }
 
 static void
-go_on_listing(struct replica *r)
+continue_listing(struct replica *r)
 {
     struct archiving *a = &r->archiving;
     enum status st = replica_batch_status(r, a->lead_count, a->batch);
@@ -234,12 +234,12 @@ take_report(struct replica *r, uint64_t peer, const struct archive_report *repor
     for (size_t i = 1; i < RLOG_MEMBERS_MAX && place->id != peer; i++)
         if (peers[i].id == peer || peers[i].until_ms < place->until_ms)
             place = &peers[i];
-    uint64_t whole_ms = place->whole_ms;
+    uint64_t intact_ms = place->intact_ms;
     if (report->suspect > 0 || report->missing > 0 || report->lost > 0)
-        whole_ms = 0;
-    else if (whole_ms == 0 || place->id != peer || r->now_ms >= place->until_ms)
-        whole_ms = r->now_ms;
-    *place = (struct archiving_peer){peer, r->now_ms + REPORT_MS, whole_ms, *report};
+        intact_ms = 0;
+    else if (intact_ms == 0 || place->id != peer || r->now_ms >= place->until_ms)
+        intact_ms = r->now_ms;
+    *place = (struct archiving_peer){peer, r->now_ms + REPORT_MS, intact_ms, *report};
 }
 
 /* NULL: it has told nothing lately. */
@@ -255,21 +255,21 @@ find_peer(const struct replica *r, uint64_t node)
 
 /* Without this node, and for so long that what has struck it would have shown on them. */
 static bool
-is_majority_whole(const struct replica *r)
+is_majority_complete(const struct replica *r)
 {
     struct rlog_members members;
     uint32_t voters = 0;
-    uint32_t whole = 0;
+    uint32_t complete = 0;
     rlog_get_members(r->rlog, &members);
     for (uint32_t i = 0; i < members.count; i++) {
         const struct archiving_peer *peer = find_peer(r, members.members[i].id);
         if (!members.members[i].is_voter)
             continue;
         voters++;
-        whole += peer != NULL && peer->whole_ms != 0 &&
-                 r->now_ms >= peer->whole_ms + STALLED_MS;
+        complete += peer != NULL && peer->intact_ms != 0 &&
+                    r->now_ms >= peer->intact_ms + STALLED_MS;
     }
-    return whole > voters / 2;
+    return complete > voters / 2;
 }
 
 enum status
@@ -296,7 +296,7 @@ archiving_report(const struct replica *r, uint64_t node)
 {
     const struct archiving *a = &r->archiving;
     if (node == r->id)
-        return a->looked > 0 ? &a->status.report : NULL;
+        return a->polled > 0 ? &a->status.report : NULL;
     const struct archiving_peer *peer = find_peer(r, node);
     return peer == NULL ? NULL : &peer->report;
 }
@@ -312,7 +312,7 @@ bool
 archiving_needs(const struct replica *r, uint64_t node)
 {
     struct rlog_status log;
-    if (!r->archiving.is_active || archive_catalogue_bytes(r->state) == 0)
+    if (!r->archiving.is_active || archive_manifest_bytes(r->state) == 0)
         return false;
     rlog_get_status(r->rlog, &log);
     for (uint32_t i = 0; i < log.peer_count; i++)
@@ -335,9 +335,9 @@ majority_room(const struct replica *r)
     for (uint32_t i = 0; i < members.count; i++) {
         const struct archive_report *report =
             archiving_report(r, members.members[i].id);
-        bool is_full = report != NULL &&
-                       report->room_bytes < report->file_bytes + ARCHIVE_SEGMENT_BYTES;
-        uint64_t room = is_full ? report->room_bytes : UINT64_MAX;
+        bool is_full = report != NULL && report->capacity_bytes <
+                                             report->file_bytes + ARCHIVE_SEGMENT_BYTES;
+        uint64_t room = is_full ? report->capacity_bytes : UINT64_MAX;
         if (!members.members[i].is_voter)
             continue;
         uint32_t at = count++;
@@ -351,15 +351,15 @@ majority_room(const struct replica *r)
 /* A node's room does not change when it removes a file: a report that is late drops
  * nothing twice. */
 static void
-shed(struct replica *r)
+trimmed(struct replica *r)
 {
     char fields[160];
     uint64_t room = majority_room(r);
-    uint64_t all = archive_catalogue_bytes(r->state);
-    uint64_t dropped = all > room ? broker_shed_archives(r->broker, all - room) : 0;
+    uint64_t all = archive_manifest_bytes(r->state);
+    uint64_t dropped = all > room ? broker_trim_archives(r->broker, all - room) : 0;
     if (dropped == 0)
         return;
-    r->archiving.shed_bytes += dropped;
+    r->archiving.trimmed_bytes += dropped;
     (void)snprintf(fields, sizeof fields,
                    "bytes=%llu capacity_bytes=%llu consequence=\"the oldest messages "
                    "cannot be replayed\"",
@@ -376,20 +376,20 @@ has_replayed(const struct replica *r, const struct rlog_status *log)
     bool has_term =
         r->has_own_term || (log->leader != 0 && r->restore.term == log->term &&
                             log->applied_index == log->last_index);
-    return has_term && !log->is_gated &&
+    return has_term && !log->is_recovering &&
            (log->applied_index >= r->opened_index ||
             log->applied_index == log->last_index);
 }
 
 uint64_t
-archiving_look(struct replica *r)
+archiving_poll(struct replica *r)
 {
     struct archiving *a = &r->archiving;
     struct rlog_status log;
     if (!a->is_active)
         return 0;
-    struct archive_job *job = archive_job_new(ARCHIVE_LOOK);
-    struct archive_view *view = &job->look.view;
+    struct archive_job *job = archive_job_new(ARCHIVE_STATUS);
+    struct archive_view *view = &job->poll.view;
     rlog_get_status(r->rlog, &log);
     /* The last one is asked first: the leader has most to do, and stands in front. */
     for (int round = 0; round < 2; round++)
@@ -399,31 +399,31 @@ archiving_look(struct replica *r)
                 view->peers[view->peer_count++] = log.peers[i].id;
     view->has_all_peers = view->peer_count == log.peer_count;
     view->is_current = a->is_current = a->is_current || has_replayed(r, &log);
-    job->number = ++a->looks;
+    job->seq = ++a->polls;
     post(a, job);
-    return a->looks;
+    return a->polls;
 }
 
 static void
-watch_keeper(struct replica *r)
+watch_store(struct replica *r)
 {
     struct archiving *a = &r->archiving;
-    if (a->awaited_ms == 0 && (a->looked < a->looks || a->status.is_failing))
+    if (a->awaited_ms == 0 && (a->polled < a->polls || a->status.is_failing))
         a->awaited_ms = r->now_ms;
     bool is_stalled = a->awaited_ms != 0 && r->now_ms >= a->awaited_ms + STALLED_MS;
     if (is_stalled)
-        rlog_note_slow(r->rlog, r->now_ms - a->awaited_ms);
-    a->relies_on_peers = is_stalled && is_majority_whole(r);
+        rlog_report_slow(r->rlog, r->now_ms - a->awaited_ms);
+    a->relies_on_peers = is_stalled && is_majority_complete(r);
 }
 
 void
-archiving_begin_turn(struct replica *r)
+archiving_begin_iteration(struct replica *r)
 {
     struct archiving *a = &r->archiving;
     take_jobs(r, false);
-    watch_keeper(r);
+    watch_store(r);
     if (a->listing != NULL)
-        go_on_listing(r);
+        continue_listing(r);
     if (a->write != NULL && r->now_ms >= a->write_at_ms)
         post_write(a);
 }
@@ -432,18 +432,18 @@ void
 archiving_watch(struct replica *r)
 {
     struct archiving *a = &r->archiving;
-    if (r->now_ms < a->look_at_ms || a->looked < a->looks || replica_is_handing_over(r))
+    if (r->now_ms < a->poll_at_ms || a->polled < a->polls || replica_is_transferring(r))
         return;
-    a->look_at_ms = r->now_ms + LOOK_MS;
+    a->poll_at_ms = r->now_ms + POLL_MS;
     if (r->phase == PHASE_LEADING)
-        shed(r);
+        trimmed(r);
     if (a->listing == NULL)
         begin_listing(r);
-    (void)archiving_look(r);
+    (void)archiving_poll(r);
 }
 
 void
-archiving_end_turn(struct replica *r)
+archiving_end_iteration(struct replica *r)
 {
     struct archive_read read;
     while (broker_take_archive_read(r->broker, &read)) { /* bound: ARCHIVE_READS */
@@ -462,23 +462,23 @@ archiving_status(const struct replica *r)
 }
 
 uint64_t
-archiving_shed_bytes(const struct replica *r)
+archiving_trimmed_bytes(const struct replica *r)
 {
-    return r->archiving.shed_bytes;
+    return r->archiving.trimmed_bytes;
 }
 
 bool
-archiving_has_looked(const struct replica *r, uint64_t number)
+archiving_has_polled(const struct replica *r, uint64_t number)
 {
-    return r->archiving.looked >= number;
+    return r->archiving.polled >= number;
 }
 
 void
-archiving_doubt(struct replica *r, struct segment_name name)
+archiving_mark_suspect(struct replica *r, struct segment_name name)
 {
     if (!r->archiving.is_active)
         return;
-    struct archive_job *job = archive_job_new(ARCHIVE_DOUBT);
-    job->doubted = name;
+    struct archive_job *job = archive_job_new(ARCHIVE_SUSPECT);
+    job->suspect = name;
     post(&r->archiving, job);
 }

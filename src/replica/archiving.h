@@ -3,7 +3,7 @@
  * and the peers' frames. On the leader it drops what the disks of no majority can keep.
  *
  * Entries wait for the keeper in memory. Beyond ARCHIVING_BUSY_BYTES of them a leader
- * takes no requests; beyond ARCHIVING_MOST_BYTES the core thread stands still, which only
+ * takes no requests; beyond ARCHIVING_MAX_BYTES the core thread stands still, which only
  * the replay of a long log or a disk that hangs can bring about.
  *
  * A keeper that has not answered or not stored for some seconds is stalled. The node's disk
@@ -19,7 +19,7 @@
 #include "raft/rlog.h"
 
 #define ARCHIVING_BUSY_BYTES (32u << 20)
-#define ARCHIVING_MOST_BYTES (96u << 20)
+#define ARCHIVING_MAX_BYTES  (96u << 20)
 
 struct replica;
 
@@ -31,13 +31,13 @@ const struct archive_report *archiving_report(const struct replica *r, uint64_t 
  * or doubts a segment, or has not told lately. */
 bool archiving_needs(const struct replica *r, uint64_t node);
 uint64_t
-archiving_shed_bytes(const struct replica *r); /* by this node, as the leader */
+archiving_trimmed_bytes(const struct replica *r); /* by this node, as the leader */
 /* Asks for the status now. When the look of that number has come, the keeper has written
  * all that was applied before, as far as it could. */
-uint64_t archiving_look(struct replica *r);
-bool archiving_has_looked(const struct replica *r, uint64_t number);
+uint64_t archiving_poll(struct replica *r);
+bool archiving_has_polled(const struct replica *r, uint64_t number);
 /* The keeper checks this file, and repairs it if it is wrong. */
-void archiving_doubt(struct replica *r, struct segment_name name);
+void archiving_mark_suspect(struct replica *r, struct segment_name name);
 
 /* --- For src/replica --- */
 
@@ -50,9 +50,9 @@ struct archiving {
     uint32_t waiting_frames; /* the same */
     uint64_t syncs;          /* asked for, and done */
     uint64_t synced;
-    uint64_t looks;
-    uint64_t looked;
-    uint64_t look_at_ms;
+    uint64_t polls;
+    uint64_t polled;
+    uint64_t poll_at_ms;
     uint64_t awaited_ms; /* since when no look has come back with good news; or 0 */
     bool relies_on_peers;
     bool is_current; /* struct archive_view */
@@ -61,17 +61,17 @@ struct archiving {
         uint64_t id;
         uint64_t until_ms; /* the report counts so long */
         uint64_t
-            whole_ms; /* since when it has reported whole archives without a pause; or 0 */
+            intact_ms; /* since when it has reported whole archives without a pause; or 0 */
         struct archive_report report;
     } peers[RLOG_MEMBERS_MAX];
-    uint64_t shed_bytes;
+    uint64_t trimmed_bytes;
     /* A leader's catalogue is ahead of the commit: its listing waits for this batch. */
     struct archive_job *listing;
     uint64_t lead_count;
     uint64_t batch;
-    struct listed_topic *told; /* what the last listing said */
-    size_t told_count;
-    uint32_t told_next_queue;
+    struct listed_topic *reported; /* what the last listing said */
+    size_t reported_count;
+    uint32_t reported_next_queue;
 };
 
 void archiving_close(struct replica *r);
@@ -81,9 +81,9 @@ void archiving_restored(struct replica *r);
 enum status
 archiving_receive(struct replica *r, uint64_t peer, struct blob *body) MUST_USE;
 /* While it is active: before the broker's tick, after it, and at the end of the turn. */
-void archiving_begin_turn(struct replica *r);
+void archiving_begin_iteration(struct replica *r);
 void archiving_watch(struct replica *r);
-void archiving_end_turn(struct replica *r);
+void archiving_end_iteration(struct replica *r);
 /* For a snapshot that begins. It may be finished when the archives are safe. */
 void archiving_sync(struct replica *r);
 bool archiving_is_safe(const struct replica *r);

@@ -37,7 +37,7 @@ extrapolate_slowly(struct clock_sample sample, uint64_t now_ms)
 /* --- Peers and voters --- */
 
 void
-timekeeper_set_voters(struct timekeeper *t, const struct rlog_members *members)
+cluster_clock_set_voters(struct cluster_clock *t, const struct rlog_members *members)
 {
     t->voter_count = 0;
     for (uint32_t i = 0; i < members->count; i++)
@@ -47,7 +47,7 @@ timekeeper_set_voters(struct timekeeper *t, const struct rlog_members *members)
 
 /* Returns the index of the peer, or t->count if it is not connected. */
 static uint32_t
-find(const struct timekeeper *t, uint64_t peer)
+find(const struct cluster_clock *t, uint64_t peer)
 {
     uint32_t i = 0;
     while (i < t->count && t->peers[i].id != peer)
@@ -56,7 +56,7 @@ find(const struct timekeeper *t, uint64_t peer)
 }
 
 void
-timekeeper_up(struct timekeeper *t, uint64_t peer)
+cluster_clock_up(struct cluster_clock *t, uint64_t peer)
 {
     uint32_t i = find(t, peer);
     if (i == RLOG_MEMBERS_MAX)
@@ -68,7 +68,7 @@ timekeeper_up(struct timekeeper *t, uint64_t peer)
 }
 
 void
-timekeeper_down(struct timekeeper *t, uint64_t peer)
+cluster_clock_down(struct cluster_clock *t, uint64_t peer)
 {
     uint32_t i = find(t, peer);
     if (i < t->count)
@@ -77,13 +77,13 @@ timekeeper_down(struct timekeeper *t, uint64_t peer)
 
 /* Returns the wall clock of a node, or 0 if there is no recent sample. */
 static uint64_t
-wall_ms_of(const struct timekeeper *t, uint64_t id, uint64_t now_ms)
+wall_ms_of(const struct cluster_clock *t, uint64_t id, uint64_t now_ms)
 {
     if (id == t->id)
         return extrapolate(t->wall, now_ms);
     uint32_t i = find(t, id);
     if (i == t->count ||
-        elapsed_ms(t->peers[i].wall.at_ms, now_ms) > TIMEKEEPER_SAMPLE_MS)
+        elapsed_ms(t->peers[i].wall.at_ms, now_ms) > CLUSTER_CLOCK_SAMPLE_MS)
         return 0;
     return extrapolate(t->peers[i].wall, now_ms);
 }
@@ -91,7 +91,7 @@ wall_ms_of(const struct timekeeper *t, uint64_t id, uint64_t now_ms)
 /* Returns the majority interval. If fewer than a majority of the clocks are known, the
  * interval is 0 to UINT64_MAX, which contains every time. */
 static struct clock_interval
-majority_interval(const struct timekeeper *t, uint64_t now_ms)
+majority_interval(const struct cluster_clock *t, uint64_t now_ms)
 {
     uint64_t sorted[RLOG_MEMBERS_MAX];
     uint32_t count = 0;
@@ -113,26 +113,26 @@ majority_interval(const struct timekeeper *t, uint64_t now_ms)
 /* --- Frames --- */
 
 void
-timekeeper_put(const struct timekeeper *t,
-               uint64_t now_ms,
-               uint8_t out[TIMEKEEPER_FRAME_BYTES])
+cluster_clock_put(const struct cluster_clock *t,
+                  uint64_t now_ms,
+                  uint8_t out[CLUSTER_CLOCK_FRAME_BYTES])
 {
     put_u64(out, TIME_VERSION);
     out[1] = t->is_leader;
     put_u64(out + 8, extrapolate(t->wall, now_ms));
-    put_u64(out + 16, timekeeper_time_ms(t, now_ms));
+    put_u64(out + 16, cluster_clock_time_ms(t, now_ms));
     put_u64(out + 24, t->term);
 }
 
 static void
-adopt_time(struct timekeeper *t,
+adopt_time(struct cluster_clock *t,
            uint64_t term,
            uint64_t time_ms,
            bool is_from_leader,
            uint64_t now_ms)
 {
     if (t->time.ms == 0 || term > t->term) {
-        timekeeper_follow(t);
+        cluster_clock_follow(t);
         t->term = term;
         t->time = (struct clock_sample){time_ms, now_ms};
     } else if (term == t->term && is_from_leader && !t->is_leader) {
@@ -144,7 +144,10 @@ adopt_time(struct timekeeper *t,
 }
 
 enum status
-timekeeper_hear(struct timekeeper *t, uint64_t peer, struct slice body, uint64_t now_ms)
+cluster_clock_receive(struct cluster_clock *t,
+                      uint64_t peer,
+                      struct slice body,
+                      uint64_t now_ms)
 {
     struct reader r = reader_of(body);
     uint8_t version = read_u8(&r);
@@ -169,16 +172,16 @@ timekeeper_hear(struct timekeeper *t, uint64_t peer, struct slice body, uint64_t
 /* --- Cluster time --- */
 
 uint64_t
-timekeeper_time_ms(const struct timekeeper *t, uint64_t now_ms)
+cluster_clock_time_ms(const struct cluster_clock *t, uint64_t now_ms)
 {
     return t->is_slowed ? extrapolate_slowly(t->time, now_ms)
                         : extrapolate(t->time, now_ms);
 }
 
 int64_t
-timekeeper_cluster_skew_ms(const struct timekeeper *t, uint64_t now_ms)
+cluster_clock_cluster_skew_ms(const struct cluster_clock *t, uint64_t now_ms)
 {
-    uint64_t time_ms = timekeeper_time_ms(t, now_ms);
+    uint64_t time_ms = cluster_clock_time_ms(t, now_ms);
     struct clock_interval majority = majority_interval(t, now_ms);
     if (time_ms != 0 && time_ms < majority.min_ms)
         return -(int64_t)(majority.min_ms - time_ms);
@@ -186,22 +189,25 @@ timekeeper_cluster_skew_ms(const struct timekeeper *t, uint64_t now_ms)
 }
 
 int64_t
-timekeeper_node_skew_ms(const struct timekeeper *t, uint64_t now_ms)
+cluster_clock_node_skew_ms(const struct cluster_clock *t, uint64_t now_ms)
 {
-    uint64_t time_ms = timekeeper_time_ms(t, now_ms);
+    uint64_t time_ms = cluster_clock_time_ms(t, now_ms);
     return time_ms == 0 ? 0 : (int64_t)(extrapolate(t->wall, now_ms) - time_ms);
 }
 
 bool
-timekeeper_can_lead(const struct timekeeper *t, uint64_t now_ms)
+cluster_clock_can_lead(const struct cluster_clock *t, uint64_t now_ms)
 {
     return t->time.ms != 0 || majority_interval(t, now_ms).min_ms != 0;
 }
 
 uint64_t
-timekeeper_lead(struct timekeeper *t, uint64_t term, uint64_t floor_ms, uint64_t now_ms)
+cluster_clock_lead(struct cluster_clock *t,
+                   uint64_t term,
+                   uint64_t floor_ms,
+                   uint64_t now_ms)
 {
-    uint64_t time_ms = later(timekeeper_time_ms(t, now_ms), floor_ms);
+    uint64_t time_ms = later(cluster_clock_time_ms(t, now_ms), floor_ms);
     time_ms = later(time_ms, majority_interval(t, now_ms).min_ms);
     t->time = (struct clock_sample){time_ms, now_ms};
     t->term = term;
@@ -210,7 +216,7 @@ timekeeper_lead(struct timekeeper *t, uint64_t term, uint64_t floor_ms, uint64_t
 }
 
 void
-timekeeper_follow(struct timekeeper *t)
+cluster_clock_follow(struct cluster_clock *t)
 {
     t->is_leader = t->is_slowed = false;
     t->side = 0;
@@ -218,17 +224,17 @@ timekeeper_follow(struct timekeeper *t)
 
 /* Advances the leader's cluster time and moves it towards the majority interval. */
 static struct clock_event
-correct_time(struct timekeeper *t, uint64_t now_ms)
+correct_time(struct cluster_clock *t, uint64_t now_ms)
 {
-    t->time = (struct clock_sample){timekeeper_time_ms(t, now_ms), now_ms};
-    int64_t skew_ms = timekeeper_cluster_skew_ms(t, now_ms);
-    int side = skew_ms < -TIMEKEEPER_SKEW_MS ? -1 : skew_ms > TIMEKEEPER_AHEAD_MS;
+    t->time = (struct clock_sample){cluster_clock_time_ms(t, now_ms), now_ms};
+    int64_t skew_ms = cluster_clock_cluster_skew_ms(t, now_ms);
+    int side = skew_ms < -CLUSTER_CLOCK_SKEW_MS ? -1 : skew_ms > CLUSTER_CLOCK_AHEAD_MS;
     if (side != t->side) {
         t->side = side;
         t->side_since_ms = now_ms;
     }
     bool is_confirmed =
-        side != 0 && elapsed_ms(t->side_since_ms, now_ms) >= TIMEKEEPER_CONFIRM_MS;
+        side != 0 && elapsed_ms(t->side_since_ms, now_ms) >= CLUSTER_CLOCK_CONFIRM_MS;
     if (t->is_slowed && skew_ms <= 0) {
         t->is_slowed = false;
         return (struct clock_event){"clock.resumed", skew_ms};
@@ -248,13 +254,13 @@ correct_time(struct timekeeper *t, uint64_t now_ms)
 /* Reports that this node's clock has become skewed or correct. The new condition must
  * last first, because a follower's cluster time is briefly late after a pause. */
 static struct clock_event
-check_own_clock(struct timekeeper *t, uint64_t now_ms)
+check_own_clock(struct cluster_clock *t, uint64_t now_ms)
 {
-    int64_t skew_ms = timekeeper_node_skew_ms(t, now_ms);
-    bool is_skewed = llabs(skew_ms) > TIMEKEEPER_SKEW_MS;
+    int64_t skew_ms = cluster_clock_node_skew_ms(t, now_ms);
+    bool is_skewed = llabs(skew_ms) > CLUSTER_CLOCK_SKEW_MS;
     if (is_skewed == t->is_skewed || t->skew_checked_ms == 0)
         t->skew_checked_ms = now_ms;
-    if (elapsed_ms(t->skew_checked_ms, now_ms) < TIMEKEEPER_SAMPLE_MS)
+    if (elapsed_ms(t->skew_checked_ms, now_ms) < CLUSTER_CLOCK_SAMPLE_MS)
         return (struct clock_event){NULL, 0};
     t->is_skewed = is_skewed;
     t->skew_checked_ms = now_ms;
@@ -262,7 +268,7 @@ check_own_clock(struct timekeeper *t, uint64_t now_ms)
 }
 
 struct clock_event
-timekeeper_tick(struct timekeeper *t, uint64_t now_ms, uint64_t wall_ms)
+cluster_clock_tick(struct cluster_clock *t, uint64_t now_ms, uint64_t wall_ms)
 {
     struct clock_event event = {NULL, 0};
     t->wall = (struct clock_sample){wall_ms, now_ms};

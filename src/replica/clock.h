@@ -9,10 +9,10 @@
  * Cluster time advances with the monotonic clock, and the leader corrects it only when
  * it is outside the interval:
  *
- *   behind by at most TIMEKEEPER_SKEW_MS    steps forward at once
- *   behind by more                          steps forward after TIMEKEEPER_CONFIRM_MS
- *   ahead by more than TIMEKEEPER_AHEAD_MS  runs at half speed after
- *                                           TIMEKEEPER_CONFIRM_MS, until it is inside
+ *   behind by at most CLUSTER_CLOCK_SKEW_MS    steps forward at once
+ *   behind by more                          steps forward after CLUSTER_CLOCK_CONFIRM_MS
+ *   ahead by more than CLUSTER_CLOCK_AHEAD_MS  runs at half speed after
+ *                                           CLUSTER_CLOCK_CONFIRM_MS, until it is inside
  *
  * Followers copy the leader's cluster time, so that the next leader can continue from it
  * when the wall clocks disagree or are behind it. The time of the newest term wins, also
@@ -24,7 +24,7 @@
  *  T2 Cluster time never steps beyond min_ms. A delayed frame makes a clock appear
  *     earlier, so network delay cannot cause a step.
  *
- * A node sends a frame of kind TIMEKEEPER_FRAME to each peer once a second, when the peer
+ * A node sends a frame of kind CLUSTER_CLOCK_FRAME to each peer once a second, when the peer
  * connects, and before it replies to a vote request:
  *
  *   offset size
@@ -43,13 +43,13 @@
 #include "base/status.h"
 #include "raft/rlog.h"
 
-#define TIMEKEEPER_FRAME       66 /* one of the cluster's user kinds; 64, 65: control */
-#define TIMEKEEPER_FRAME_BYTES 32
-#define TIMEKEEPER_EVERY_MS    1000 /* the period of the frames */
-#define TIMEKEEPER_SAMPLE_MS   3000 /* a peer's clock is ignored after this long */
-#define TIMEKEEPER_CONFIRM_MS  5000 /* longer than any sample lives */
-#define TIMEKEEPER_SKEW_MS     2000 /* a larger difference is logged as skew */
-#define TIMEKEEPER_AHEAD_MS    250  /* a smaller lead may be network delay */
+#define CLUSTER_CLOCK_FRAME       66 /* one of the cluster's user kinds; 64, 65: control */
+#define CLUSTER_CLOCK_FRAME_BYTES 32
+#define CLUSTER_CLOCK_EVERY_MS    1000 /* the period of the frames */
+#define CLUSTER_CLOCK_SAMPLE_MS   3000 /* a peer's clock is ignored after this long */
+#define CLUSTER_CLOCK_CONFIRM_MS  5000 /* longer than any sample lives */
+#define CLUSTER_CLOCK_SKEW_MS     2000 /* a larger difference is logged as skew */
+#define CLUSTER_CLOCK_AHEAD_MS    250  /* a smaller lead may be network delay */
 
 /* A reading of a clock, which is extrapolated with the monotonic clock. */
 struct clock_sample {
@@ -64,7 +64,7 @@ struct clock_interval {
 };
 
 /* Zero it, then set id. */
-struct timekeeper {
+struct cluster_clock {
     uint64_t id; /* of this node */
     uint64_t voters[RLOG_MEMBERS_MAX];
     uint32_t voter_count;
@@ -92,46 +92,47 @@ struct clock_event {
 };
 
 /* Sets the voters, whose clocks alone count. Copies their ids. */
-void timekeeper_set_voters(struct timekeeper *t, const struct rlog_members *members);
+void cluster_clock_set_voters(struct cluster_clock *t,
+                              const struct rlog_members *members);
 /* Adds a connected peer. Ignores it if RLOG_MEMBERS_MAX peers are connected. */
-void timekeeper_up(struct timekeeper *t, uint64_t peer);
+void cluster_clock_up(struct cluster_clock *t, uint64_t peer);
 /* Removes a peer and forgets its clock. */
-void timekeeper_down(struct timekeeper *t, uint64_t peer);
+void cluster_clock_down(struct cluster_clock *t, uint64_t peer);
 
 /* Encodes the body of a frame. */
-void timekeeper_put(const struct timekeeper *t,
-                    uint64_t now_ms,
-                    uint8_t out[TIMEKEEPER_FRAME_BYTES]);
+void cluster_clock_put(const struct cluster_clock *t,
+                       uint64_t now_ms,
+                       uint8_t out[CLUSTER_CLOCK_FRAME_BYTES]);
 /* Processes the body of a peer's frame. Returns ST_INVALID if it is malformed, and then
  * changes nothing. */
-enum status timekeeper_hear(struct timekeeper *t,
-                            uint64_t peer,
-                            struct slice body,
-                            uint64_t now_ms) MUST_USE;
+enum status cluster_clock_receive(struct cluster_clock *t,
+                                  uint64_t peer,
+                                  struct slice body,
+                                  uint64_t now_ms) MUST_USE;
 
 /* Records this node's wall clock (UNIX time). On the leader, also advances and corrects
  * cluster time. Returns at most one event per call. */
 struct clock_event
-timekeeper_tick(struct timekeeper *t, uint64_t now_ms, uint64_t wall_ms);
+cluster_clock_tick(struct cluster_clock *t, uint64_t now_ms, uint64_t wall_ms);
 
 /* Returns true if this node knows cluster time or the clocks of a majority. A new leader
  * waits for that, because its own clock may be wrong. */
-bool timekeeper_can_lead(const struct timekeeper *t, uint64_t now_ms);
+bool cluster_clock_can_lead(const struct cluster_clock *t, uint64_t now_ms);
 /* Makes this node the source of cluster time for term, and returns cluster time: the
  * latest of the time that it knows, the start of the majority interval and floor_ms. */
-uint64_t timekeeper_lead(struct timekeeper *t,
-                         uint64_t term,
-                         uint64_t floor_ms,
-                         uint64_t now_ms);
+uint64_t cluster_clock_lead(struct cluster_clock *t,
+                            uint64_t term,
+                            uint64_t floor_ms,
+                            uint64_t now_ms);
 /* Stops correcting cluster time, which continues at normal speed. */
-void timekeeper_follow(struct timekeeper *t);
+void cluster_clock_follow(struct cluster_clock *t);
 
 /* Returns cluster time, or 0 if this node does not know it. */
-uint64_t timekeeper_time_ms(const struct timekeeper *t, uint64_t now_ms);
+uint64_t cluster_clock_time_ms(const struct cluster_clock *t, uint64_t now_ms);
 /* Returns how far cluster time is ahead of (positive) or behind (negative) the majority
  * interval. Returns 0 if it is inside, or if either is unknown. */
-int64_t timekeeper_cluster_skew_ms(const struct timekeeper *t, uint64_t now_ms);
+int64_t cluster_clock_cluster_skew_ms(const struct cluster_clock *t, uint64_t now_ms);
 /* Returns this node's wall clock minus cluster time, or 0 if that is unknown. */
-int64_t timekeeper_node_skew_ms(const struct timekeeper *t, uint64_t now_ms);
+int64_t cluster_clock_node_skew_ms(const struct cluster_clock *t, uint64_t now_ms);
 
 #endif

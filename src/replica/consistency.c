@@ -4,11 +4,11 @@
 #include "raft/members.h"
 #include "raft/rlog.h"
 
-#define AGREEMENT_VERSION 1u
-#define INDEX_LIMIT       (UINT64_C(1) << 62)
+#define CONSISTENCY_VERSION 1u
+#define INDEX_LIMIT         (UINT64_C(1) << 62)
 
 static uint32_t
-find(const struct agreement *a, uint64_t peer)
+find(const struct consistency *a, uint64_t peer)
 {
     uint32_t i = 0;
     while (i < a->count && a->peers[i].id != peer)
@@ -17,18 +17,18 @@ find(const struct agreement *a, uint64_t peer)
 }
 
 void
-agreement_up(struct agreement *a, uint64_t peer)
+consistency_up(struct consistency *a, uint64_t peer)
 {
     uint32_t i = find(a, peer);
     if (i == RLOG_MEMBERS_MAX)
         return;
     if (i == a->count)
         a->count++;
-    a->peers[i] = (struct agreement_peer){.id = peer};
+    a->peers[i] = (struct consistency_peer){.id = peer};
 }
 
 void
-agreement_down(struct agreement *a, uint64_t peer)
+consistency_down(struct consistency *a, uint64_t peer)
 {
     uint32_t i = find(a, peer);
     if (i < a->count)
@@ -36,93 +36,93 @@ agreement_down(struct agreement *a, uint64_t peer)
 }
 
 enum status
-agreement_hear(struct agreement *a, uint64_t peer, struct slice body)
+consistency_receive(struct consistency *a, uint64_t peer, struct slice body)
 {
     struct reader r = reader_of(body);
     uint64_t version = read_u64(&r); /* and seven zeros */
     uint64_t index = read_u64(&r);
-    uint64_t chain = read_u64(&r);
+    uint64_t applied_hash = read_u64(&r);
     uint64_t majority_index = read_u64(&r);
-    if (!reader_done(&r) || version != AGREEMENT_VERSION || index >= INDEX_LIMIT ||
+    if (!reader_done(&r) || version != CONSISTENCY_VERSION || index >= INDEX_LIMIT ||
         majority_index > index)
         return ST_INVALID;
     uint32_t i = find(a, peer);
     if (i == a->count)
         return ST_OK;
-    struct agreement_peer *p = &a->peers[i];
+    struct consistency_peer *p = &a->peers[i];
     p->majority_index = majority_index;
     /* One that this node has not reached stays: it may be behind for long, and would
      * never reach the newest. */
     if (p->index == 0) {
         p->index = index;
-        p->chain = chain;
+        p->applied_hash = applied_hash;
     }
     return ST_OK;
 }
 
 void
-agreement_put(const struct agreement *a,
-              const struct rlog *log,
-              uint8_t out[AGREEMENT_FRAME_BYTES])
+consistency_put(const struct consistency *a,
+                const struct rlog *log,
+                uint8_t out[CONSISTENCY_FRAME_BYTES])
 {
-    uint64_t chain = 0;
+    uint64_t applied_hash = 0;
     uint64_t index = rlog_applied(log);
-    if (!rlog_chain_at(log, index, &chain))
+    if (!rlog_applied_hash_at(log, index, &applied_hash))
         index = 0;
-    put_u64(out, AGREEMENT_VERSION);
+    put_u64(out, CONSISTENCY_VERSION);
     put_u64(out + 8, index);
-    put_u64(out + 16, chain);
-    put_u64(out + 24, index == 0 ? 0 : agreement_majority_index(a, log));
+    put_u64(out + 16, applied_hash);
+    put_u64(out + 24, index == 0 ? 0 : consistency_majority_index(a, log));
 }
 
 static void
-compare(struct agreement *a,
-        struct agreement_peer *p,
+compare(struct consistency *a,
+        struct consistency_peer *p,
         const struct rlog *log,
         uint64_t now_ms)
 {
-    uint64_t chain;
+    uint64_t applied_hash;
     uint64_t index = p->index;
     if (index == 0 || index > rlog_applied(log))
         return;
     p->index = 0;
-    if (!rlog_chain_at(log, index, &chain))
+    if (!rlog_applied_hash_at(log, index, &applied_hash))
         return; /* too long ago: the next one */
-    if (chain == p->chain) {
+    if (applied_hash == p->applied_hash) {
         p->differs_index = 0; /* it, or this node, got everything anew */
         if (index > p->same_index)
             p->same_index = index;
     } else if (p->differs_index == 0) {
         p->differs_index = index;
         p->differs_at_ms = now_ms;
-        p->is_unsaid = true;
-        a->differences_total++;
+        p->is_unlogged = true;
+        a->mismatches_total++;
     }
 }
 
 void
-agreement_compare(struct agreement *a, const struct rlog *log, uint64_t now_ms)
+consistency_compare(struct consistency *a, const struct rlog *log, uint64_t now_ms)
 {
     for (uint32_t i = 0; i < a->count; i++)
         compare(a, &a->peers[i], log, now_ms);
 }
 
 bool
-agreement_take_news(struct agreement *a, struct agreement_peer *ret_peer)
+consistency_take_mismatch(struct consistency *a, struct consistency_peer *ret_peer)
 {
     uint32_t i = 0;
-    while (i < a->count && !a->peers[i].is_unsaid)
+    while (i < a->count && !a->peers[i].is_unlogged)
         i++;
     if (i == a->count)
         return false;
-    a->peers[i].is_unsaid = false;
+    a->peers[i].is_unlogged = false;
     *ret_peer = a->peers[i];
     return true;
 }
 
 /* How far this node and that voter are known to have the same. */
 static uint64_t
-same_as(const struct agreement *a,
+same_as(const struct consistency *a,
         const struct rlog *log,
         uint64_t voter,
         uint64_t self)
@@ -134,7 +134,7 @@ same_as(const struct agreement *a,
 }
 
 uint64_t
-agreement_majority_index(const struct agreement *a, const struct rlog *log)
+consistency_majority_index(const struct consistency *a, const struct rlog *log)
 {
     struct rlog_members members;
     struct rlog_status s;
@@ -154,8 +154,10 @@ agreement_majority_index(const struct agreement *a, const struct rlog *log)
     return count == 0 ? 0 : sorted[count / 2];
 }
 
-enum agreement_verdict
-agreement_verdict(const struct agreement *a, const struct rlog *log, uint64_t now_ms)
+enum consistency_verdict
+consistency_verdict(const struct consistency *a,
+                    const struct rlog *log,
+                    uint64_t now_ms)
 {
     struct rlog_members members;
     struct rlog_status s;
@@ -164,21 +166,21 @@ agreement_verdict(const struct agreement *a, const struct rlog *log, uint64_t no
     for (uint32_t i = 0; i < a->count; i++)
         differing += a->peers[i].differs_index != 0;
     if (differing == 0)
-        return AGREEMENT_GOES_ON;
+        return CONSISTENCY_CONTINUES;
     rlog_get_status(log, &s);
     (void)rlog_newest_members(log, &members);
-    uint64_t ours = agreement_majority_index(a, log);
+    uint64_t ours = consistency_majority_index(a, log);
     for (uint32_t i = 0; i < a->count; i++) {
-        const struct agreement_peer *p = &a->peers[i];
+        const struct consistency_peer *p = &a->peers[i];
         const struct rlog_member *member = rlog_members_find(&members, p->id);
         /* Who is no member may be one of a cluster that went another way. */
         if (p->differs_index == 0 || member == NULL || !member->is_voter)
             continue;
         if (p->majority_index >= p->differs_index)
-            return AGREEMENT_OUTVOTED;
+            return CONSISTENCY_OUTVOTED;
         if (p->id == s.leader && ours < p->differs_index &&
-            now_ms - p->differs_at_ms >= AGREEMENT_UNCLEAR_MS)
+            now_ms - p->differs_at_ms >= CONSISTENCY_UNCLEAR_MS)
             is_unclear = true;
     }
-    return is_unclear ? AGREEMENT_UNCLEAR : AGREEMENT_GOES_ON;
+    return is_unclear ? CONSISTENCY_UNCLEAR : CONSISTENCY_CONTINUES;
 }

@@ -11,11 +11,11 @@
  *
  *   a peer differs at d, and a majority agrees with that peer up to d or further:
  *       this node is OUTVOTED; what it has goes, and all comes from the others
- *   the leader differs for AGREEMENT_UNCLEAR_MS, and nobody has such a majority:
+ *   the leader differs for CONSISTENCY_UNCLEAR_MS, and nobody has such a majority:
  *       UNCLEAR; a follower ends, and an operator decides
  *   anything else: it goes on, and says so
  *
- * A frame of kind AGREEMENT_FRAME, to peers whose hello says that they take it:
+ * A frame of kind CONSISTENCY_FRAME, to peers whose hello says that they take it:
  *
  *   offset size
  *   0      1    version, 1
@@ -32,50 +32,54 @@
 #include "base/status.h"
 #include "raft/rlog.h"
 
-#define AGREEMENT_FRAME       68 /* one of the cluster's user kinds; 67: known logins */
-#define AGREEMENT_FRAME_BYTES 32
-#define AGREEMENT_EVERY_MS    1000
-#define AGREEMENT_UNCLEAR_MS  10000
+#define CONSISTENCY_FRAME       68 /* one of the cluster's user kinds; 67: known logins */
+#define CONSISTENCY_FRAME_BYTES 32
+#define CONSISTENCY_EVERY_MS    1000
+#define CONSISTENCY_UNCLEAR_MS  10000
 
-enum agreement_verdict {
-    AGREEMENT_GOES_ON,
-    AGREEMENT_OUTVOTED,
-    AGREEMENT_UNCLEAR,
+enum consistency_verdict {
+    CONSISTENCY_CONTINUES,
+    CONSISTENCY_OUTVOTED,
+    CONSISTENCY_UNCLEAR,
 };
 
-struct agreement_peer {
+struct consistency_peer {
     uint64_t id;
     uint64_t index; /* what it said last and could not be compared yet; 0: nothing */
-    uint64_t chain;
+    uint64_t applied_hash;
     uint64_t same_index;     /* the highest at which it had the same; 0: none */
     uint64_t differs_index;  /* the first one found at which it had not; 0: none */
     uint64_t differs_at_ms;  /* when that was found */
     uint64_t majority_index; /* as it says */
-    bool is_unsaid;          /* the log was not told of it yet */
+    bool is_unlogged;        /* the log was not told of it yet */
 };
 
-struct agreement {
-    struct agreement_peer peers[RLOG_MEMBERS_MAX];
+struct consistency {
+    struct consistency_peer peers[RLOG_MEMBERS_MAX];
     uint32_t count;
     uint64_t sent_ms; /* when the peers were told last */
-    uint64_t differences_total;
+    uint64_t mismatches_total;
 };
 
-void agreement_up(struct agreement *a, uint64_t peer);
-void agreement_down(struct agreement *a, uint64_t peer);
+void consistency_up(struct consistency *a, uint64_t peer);
+void consistency_down(struct consistency *a, uint64_t peer);
 /* A frame's body; ST_INVALID: not one of ours. */
 enum status
-agreement_hear(struct agreement *a, uint64_t peer, struct slice body) MUST_USE;
-void agreement_put(const struct agreement *a,
-                   const struct rlog *log,
-                   uint8_t out[AGREEMENT_FRAME_BYTES]);
+consistency_receive(struct consistency *a, uint64_t peer, struct slice body) MUST_USE;
+void consistency_put(const struct consistency *a,
+                     const struct rlog *log,
+                     uint8_t out[CONSISTENCY_FRAME_BYTES]);
 /* Compares what can be compared by now. */
-void agreement_compare(struct agreement *a, const struct rlog *log, uint64_t now_ms);
+void
+consistency_compare(struct consistency *a, const struct rlog *log, uint64_t now_ms);
 /* A peer whose difference is new, once each; false: none. */
-bool agreement_take_news(struct agreement *a, struct agreement_peer *ret_peer);
-enum agreement_verdict
-agreement_verdict(const struct agreement *a, const struct rlog *log, uint64_t now_ms);
+bool consistency_take_mismatch(struct consistency *a,
+                               struct consistency_peer *ret_peer);
+enum consistency_verdict consistency_verdict(const struct consistency *a,
+                                             const struct rlog *log,
+                                             uint64_t now_ms);
 /* Up to which a majority of the voters has this node's chain; 0: none is known to. */
-uint64_t agreement_majority_index(const struct agreement *a, const struct rlog *log);
+uint64_t consistency_majority_index(const struct consistency *a,
+                                    const struct rlog *log);
 
 #endif

@@ -11,10 +11,10 @@
 static void
 send_time(struct replica *r, uint64_t peer, uint64_t now_ms)
 {
-    uint8_t body[TIMEKEEPER_FRAME_BYTES];
-    timekeeper_put(&r->time, now_ms, body);
-    const struct rlog_frame frame = {.kind = TIMEKEEPER_FRAME,
-                                     .head = slice_of(body, sizeof body)};
+    uint8_t body[CLUSTER_CLOCK_FRAME_BYTES];
+    cluster_clock_put(&r->time, now_ms, body);
+    const struct rlog_frame frame = {.kind = CLUSTER_CLOCK_FRAME,
+                                     .header = slice_of(body, sizeof body)};
     r->callbacks.send_cb(r->callbacks.ctx, peer, &frame);
 }
 
@@ -22,24 +22,25 @@ static void
 update_voters(struct replica *r)
 {
     struct rlog_members members;
-    if (r->time.voter_count != 0 && r->voters_version == rlog_members_stamp(r->rlog))
+    if (r->time.voter_count != 0 &&
+        r->voters_version == rlog_members_generation(r->rlog))
         return;
-    r->voters_version = rlog_members_stamp(r->rlog);
+    r->voters_version = rlog_members_generation(r->rlog);
     (void)rlog_newest_members(r->rlog, &members);
-    timekeeper_set_voters(&r->time, &members);
+    cluster_clock_set_voters(&r->time, &members);
 }
 
 void
 replica_tick_clock(struct replica *r, uint64_t wall_ms)
 {
     update_voters(r);
-    struct clock_event event = timekeeper_tick(&r->time, r->now_ms, wall_ms);
+    struct clock_event event = cluster_clock_tick(&r->time, r->now_ms, wall_ms);
     if (event.name != NULL) {
         char fields[32];
         (void)snprintf(fields, sizeof fields, "skew_ms=%lld", (long long)event.skew_ms);
         r->callbacks.event_cb(r->callbacks.ctx, event.name, fields);
     }
-    if (r->time.sent_ms != 0 && r->now_ms - r->time.sent_ms < TIMEKEEPER_EVERY_MS)
+    if (r->time.sent_ms != 0 && r->now_ms - r->time.sent_ms < CLUSTER_CLOCK_EVERY_MS)
         return;
     r->time.sent_ms = r->now_ms;
     for (uint32_t i = 0; i < r->time.count; i++)
@@ -47,55 +48,55 @@ replica_tick_clock(struct replica *r, uint64_t wall_ms)
 }
 
 static void
-tell_chain(struct replica *r, uint64_t peer)
+send_applied_hash(struct replica *r, uint64_t peer)
 {
-    uint8_t body[AGREEMENT_FRAME_BYTES];
-    agreement_put(&r->agreement, r->rlog, body);
-    const struct rlog_frame frame = {.kind = AGREEMENT_FRAME,
-                                     .head = slice_of(body, sizeof body)};
+    uint8_t body[CONSISTENCY_FRAME_BYTES];
+    consistency_put(&r->consistency, r->rlog, body);
+    const struct rlog_frame frame = {.kind = CONSISTENCY_FRAME,
+                                     .header = slice_of(body, sizeof body)};
     r->callbacks.send_cb(r->callbacks.ctx, peer, &frame);
 }
 
 static void
-say_difference(struct replica *r, const struct agreement_peer *p)
+say_difference(struct replica *r, const struct consistency_peer *p)
 {
     char fields[200];
     uint64_t own = 0;
-    (void)rlog_chain_at(r->rlog, p->differs_index, &own);
+    (void)rlog_applied_hash_at(r->rlog, p->differs_index, &own);
     (void)snprintf(
         fields, sizeof fields,
         "peer=%llu index=%llu applied_hash=%016llx peer_applied_hash=%016llx "
         "consequence=\"whom a majority contradicts ends\"",
         (unsigned long long)p->id, (unsigned long long)p->differs_index,
-        (unsigned long long)own, (unsigned long long)p->chain);
+        (unsigned long long)own, (unsigned long long)p->applied_hash);
     r->callbacks.event_cb(r->callbacks.ctx, "state.hash_mismatch", fields);
 }
 
 static void
-end_disowned(struct replica *r, enum status why, const char *what)
+end_disowned(struct replica *r, enum status reason, const char *what)
 {
     r->is_disowned = true;
-    r->callbacks.fatal_cb(r->callbacks.ctx, why, what);
+    r->callbacks.fatal_cb(r->callbacks.ctx, reason, what);
 }
 
 void
-replica_watch_agreement(struct replica *r)
+replica_watch_consistency(struct replica *r)
 {
-    struct agreement *a = &r->agreement;
-    struct agreement_peer peer;
+    struct consistency *a = &r->consistency;
+    struct consistency_peer peer;
     if (r->is_disowned)
         return;
-    agreement_compare(a, r->rlog, r->now_ms);
-    while (agreement_take_news(a, &peer)) /* bound: the peers */
+    consistency_compare(a, r->rlog, r->now_ms);
+    while (consistency_take_mismatch(a, &peer)) /* bound: the peers */
         say_difference(r, &peer);
-    switch (agreement_verdict(a, r->rlog, r->now_ms)) {
-    case AGREEMENT_GOES_ON:
+    switch (consistency_verdict(a, r->rlog, r->now_ms)) {
+    case CONSISTENCY_CONTINUES:
         break;
-    case AGREEMENT_OUTVOTED:
+    case CONSISTENCY_OUTVOTED:
         end_disowned(r, ST_CONFLICT,
                      "a majority has applied something else than this node");
         return;
-    case AGREEMENT_UNCLEAR:
+    case CONSISTENCY_UNCLEAR:
         end_disowned(r, ST_CORRUPT,
                      "this node and the leader have applied different entries, and no "
                      "majority says who is right; in a new cluster initial-cluster is "
@@ -103,21 +104,21 @@ replica_watch_agreement(struct replica *r)
                      "status) and replace the wrong one");
         return;
     }
-    if (a->sent_ms != 0 && r->now_ms - a->sent_ms < AGREEMENT_EVERY_MS)
+    if (a->sent_ms != 0 && r->now_ms - a->sent_ms < CONSISTENCY_EVERY_MS)
         return;
     a->sent_ms = r->now_ms;
     for (uint32_t i = 0; i < a->count; i++)
-        tell_chain(r, a->peers[i].id);
+        send_applied_hash(r, a->peers[i].id);
 }
 
 void
 replica_peer_up(struct replica *r, uint64_t peer, uint64_t now_ms)
 {
-    timekeeper_up(&r->time, peer);
+    cluster_clock_up(&r->time, peer);
     send_time(r, peer, now_ms); /* before the log has anything to say */
-    agreement_up(&r->agreement, peer);
-    tell_chain(r, peer);
-    hub_peer_up(r->hub, peer);
+    consistency_up(&r->consistency, peer);
+    send_applied_hash(r, peer);
+    gateway_leader_peer_up(r->gateway_leader, peer);
     gateway_peer_up(r->gateway, peer);
     rlog_peer_up(r->rlog, peer, now_ms);
 }
@@ -125,9 +126,9 @@ replica_peer_up(struct replica *r, uint64_t peer, uint64_t now_ms)
 void
 replica_peer_down(struct replica *r, uint64_t peer, bool was_refused, uint64_t now_ms)
 {
-    timekeeper_down(&r->time, peer);
-    agreement_down(&r->agreement, peer);
-    hub_peer_down(r->hub, peer, was_refused, now_ms);
+    cluster_clock_down(&r->time, peer);
+    consistency_down(&r->consistency, peer);
+    gateway_leader_peer_down(r->gateway_leader, peer, was_refused, now_ms);
     rlog_peer_down(r->rlog, peer, was_refused, now_ms);
 }
 
@@ -135,13 +136,13 @@ enum status
 replica_receive(
     struct replica *r, uint64_t peer, uint8_t kind, struct blob *body, uint64_t now_ms)
 {
-    if (kind == TIMEKEEPER_FRAME)
-        return timekeeper_hear(&r->time, peer, blob_slice(body), now_ms);
-    if (kind == AGREEMENT_FRAME)
-        return agreement_hear(&r->agreement, peer, blob_slice(body));
+    if (kind == CLUSTER_CLOCK_FRAME)
+        return cluster_clock_receive(&r->time, peer, blob_slice(body), now_ms);
+    if (kind == CONSISTENCY_FRAME)
+        return consistency_receive(&r->consistency, peer, blob_slice(body));
     if (kind == ARCHIVE_FRAME)
         return archiving_receive(r, peer, body);
-    if (kind == GATEWAY_FRAME || kind == GATEWAY_LOAN_FRAME)
+    if (kind == GATEWAY_FRAME || kind == GATEWAY_BODY_REF_FRAME)
         return serving_receive(r, peer, kind, body, now_ms);
     if (kind == RLOG_FRAME_VOTE) /* the candidate needs the time before it leads */
         send_time(r, peer, now_ms);

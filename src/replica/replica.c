@@ -1,6 +1,6 @@
 /* Replica: its phases, and what happens in a turn of the loop. Events come in; then
- * replica_end_turn() makes entries of what the broker decided; then
- * replica_take_parcels() lets out what may leave.
+ * replica_end_iteration() makes entries of what the broker decided; then
+ * replica_take_rpcs() lets out what may leave.
  *
  * Not here: what is decided (src/broker), what is kept (src/queue), when an entry counts
  * as stored (raft). */
@@ -16,7 +16,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define LEADER_TURN_MS 100 /* a leader's loop turns at least this often */
+#define LEADER_TICK_MS 100 /* a leader's loop turns at least this often */
 
 void
 replica_event(struct replica *r, const char *name, uint64_t number)
@@ -28,7 +28,7 @@ replica_event(struct replica *r, const char *name, uint64_t number)
 }
 
 static void
-tell_route(struct replica *r)
+send_route(struct replica *r)
 {
     r->callbacks.route_cb(r->callbacks.ctx, r->phase == PHASE_LEADING, r->leader);
 }
@@ -59,16 +59,16 @@ stop_leading(struct replica *r)
     r->has_waiting = false;
     enter(r, PHASE_FOLLOWING);
     r->epoch_index = 0;
-    r->is_frozen = false;
-    r->thaw_batch = 0;
-    r->imaging.is_wanted = false;
-    r->handover.step = HANDOVER_NONE;
-    timekeeper_follow(&r->time);
+    r->is_fenced = false;
+    r->unfence_batch = 0;
+    r->snapshotter.is_wanted = false;
+    r->transfer.step = TRANSFER_NONE;
+    cluster_clock_follow(&r->time);
     if (was_leading) {
-        serving_end_reign(r);
+        serving_end_epoch(r);
         broker_stop_leading(r->broker);
         state_skip(r->state, r->last_applied); /* entries that are not commands */
-        assert(r->state->applied == r->last_applied && r->state->journal == NULL);
+        assert(r->state->applied == r->last_applied && r->state->undo_log == NULL);
         replica_event(r, "leader.ended", r->last_applied);
     }
 }
@@ -84,10 +84,10 @@ try_epoch(struct replica *r)
     if (r->phase != PHASE_CLAIMING || r->last_applied < r->last_submitted ||
         !r->has_own_term)
         return;
-    if (!timekeeper_can_lead(&r->time, r->now_ms))
+    if (!cluster_clock_can_lead(&r->time, r->now_ms))
         return;
-    entry_begin(&entry,
-                timekeeper_lead(&r->time, r->term, r->state->stamp_ms + 1, r->now_ms));
+    entry_begin(&entry, cluster_clock_lead(&r->time, r->term,
+                                           r->state->timestamp_ms + 1, r->now_ms));
     entry_add(&entry, &record);
     struct blob *payload = blob_copy(slice_of(entry.data, entry.size));
     bytes_fini(&entry);
@@ -104,17 +104,18 @@ try_epoch(struct replica *r)
 static void
 begin_leading(struct replica *r)
 {
-    assert(r->state->journal == NULL);
+    assert(r->state->undo_log == NULL);
     enter(r, PHASE_LEADING);
     r->lead_count++;
     r->move_at_ms = r->now_ms + REPLICA_FIRST_MOVE_MS;
-    r->last_turn_ms = r->now_ms;
-    broker_lead(r->broker, r->now_ms,
-                timekeeper_lead(&r->time, r->term, r->state->stamp_ms, r->now_ms));
+    r->last_iteration_ms = r->now_ms;
+    broker_lead(
+        r->broker, r->now_ms,
+        cluster_clock_lead(&r->time, r->term, r->state->timestamp_ms, r->now_ms));
     r->time.sent_ms = 0; /* the peers are told at the next turn */
     replica_event(r, "leader.serving", r->last_applied);
-    serving_begin_reign(r);
-    tell_route(r);
+    serving_begin_epoch(r);
+    send_route(r);
 }
 
 /* Stops the node because this program does not support the cluster's format version. */
@@ -146,7 +147,7 @@ apply_cb(void *ctx, const struct rlog_entry *entry)
     }
     /* What this process read from its own disk was in another's memory, and is gone. */
     if (r->phase == PHASE_CLAIMED && entry->index == r->epoch_index &&
-        r->passed_on_index > r->opened_index)
+        r->transferred_index > r->opened_index)
         state_inherit(r->state);
     state_apply(r->state, entry->index, rlog_payload(entry));
     if (!state_is_readable(r->state)) {
@@ -154,8 +155,8 @@ apply_cb(void *ctx, const struct rlog_entry *entry)
         return;
     }
     archiving_applied(r, entry);
-    if (r->state->has_passed_on)
-        r->passed_on_index = entry->index;
+    if (r->state->has_transferred)
+        r->transferred_index = entry->index;
     if (r->phase == PHASE_CLAIMED && entry->index == r->epoch_index)
         begin_leading(r);
 }
@@ -179,21 +180,21 @@ role_cb(void *ctx, enum rlog_role role, uint64_t term, uint64_t leader)
     } else if (role != RLOG_LEADER && r->phase != PHASE_FOLLOWING) {
         stop_leading(r);
     }
-    tell_route(r);
+    send_route(r);
 }
 
 static void
-fatal_cb(void *ctx, enum status why, const char *what)
+fatal_cb(void *ctx, enum status reason, const char *what)
 {
     struct replica *r = ctx;
-    r->callbacks.fatal_cb(r->callbacks.ctx, why, what);
+    r->callbacks.fatal_cb(r->callbacks.ctx, reason, what);
 }
 
 static void
 send_cb(void *ctx, uint64_t peer, const struct rlog_frame *frame)
 {
     struct replica *r = ctx;
-    loans_send(&r->loans, r->hub, &r->sender, peer, frame);
+    body_refs_send(&r->body_refs, r->gateway_leader, &r->sender, peer, frame);
 }
 
 enum status
@@ -208,8 +209,8 @@ replica_open(const struct replica_options *options,
     r->callbacks = *callbacks;
     r->id = options->rlog.id;
     r->election_ms = options->rlog.election_ms;
-    imaging_init(&r->imaging, options->snapshot_bytes);
-    r->now_ms = r->last_turn_ms = now_ms;
+    snapshotter_init(&r->snapshotter, options->snapshot_bytes);
+    r->now_ms = r->last_iteration_ms = now_ms;
     r->time.id = r->id;
     r->time.wall = (struct clock_sample){own_wall_ms, now_ms};
     r->role = RLOG_FOLLOWER;
@@ -244,8 +245,8 @@ replica_close(struct replica *r)
     if (r == NULL)
         return;
     if (r->rlog != NULL)
-        imaging_cancel(&r->imaging, r->rlog);
-    imaging_cancel_load(&r->imaging);
+        snapshotter_cancel(&r->snapshotter, r->rlog);
+    snapshotter_cancel_load(&r->snapshotter);
     if (r->phase == PHASE_LEADING)
         stop_leading(r);
     archiving_close(r);
@@ -260,39 +261,39 @@ replica_close(struct replica *r)
 /* P3, FROZEN. A stopped or cut-off leader must not speak before it has shown that it still
  * leads. */
 static void
-check_frozen(struct replica *r, uint64_t now_ms)
+check_fenced(struct replica *r, uint64_t now_ms)
 {
     struct rlog_status status;
     if (r->phase != PHASE_LEADING)
         return;
     rlog_get_status(r->rlog, &status);
-    bool is_late = now_ms - r->last_turn_ms > r->election_ms / 2;
+    bool is_late = now_ms - r->last_iteration_ms > r->election_ms / 2;
     bool is_alone = now_ms > status.majority_heard_ms &&
                     now_ms - status.majority_heard_ms > r->election_ms;
     if (!is_late && !is_alone)
         return;
-    if (is_late || !r->is_frozen)
-        r->thaw_batch = 0; /* one made before the gap proves nothing */
-    if (!r->is_frozen)
+    if (is_late || !r->is_fenced)
+        r->unfence_batch = 0; /* one made before the gap proves nothing */
+    if (!r->is_fenced)
         replica_event(r, "leader.fenced", r->last_applied);
-    r->is_frozen = true;
-    broker_hold(r->broker, true);
+    r->is_fenced = true;
+    broker_pause_output(r->broker, true);
 }
 
 static void
-check_thawed(struct replica *r)
+check_unfenced(struct replica *r)
 {
-    if (!r->is_frozen || r->phase != PHASE_LEADING)
+    if (!r->is_fenced || r->phase != PHASE_LEADING)
         return;
-    if (r->thaw_batch == 0) {
-        r->thaw_batch = broker_barrier(r->broker);
+    if (r->unfence_batch == 0) {
+        r->unfence_batch = broker_barrier(r->broker);
         return;
     }
-    if (broker_committed_batch(r->broker) < r->thaw_batch)
+    if (broker_committed_batch(r->broker) < r->unfence_batch)
         return;
-    r->is_frozen = false;
-    r->thaw_batch = 0;
-    broker_hold(r->broker, false);
+    r->is_fenced = false;
+    r->unfence_batch = 0;
+    broker_pause_output(r->broker, false);
     replica_event(r, "leader.unfenced", r->last_applied);
 }
 
@@ -301,41 +302,40 @@ replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms)
 {
     r->now_ms = now_ms;
     replica_tick_clock(r, own_wall_ms);
-    check_frozen(r, now_ms);
-    r->last_turn_ms = now_ms;
+    check_fenced(r, now_ms);
+    r->last_iteration_ms = now_ms;
     if (now_ms >= rlog_deadline(r->rlog))
         rlog_tick(r->rlog, now_ms);
     replica_watch_disk(r);
     if (r->archiving.is_active)
-        archiving_begin_turn(r);
+        archiving_begin_iteration(r);
     try_epoch(r);
-    broker_set_quiet(r->broker, r->imaging.is_wanted);
-    if (r->phase == PHASE_LEADING && !replica_is_handing_over(r)) {
+    broker_set_quiet(r->broker, r->snapshotter.is_wanted);
+    if (r->phase == PHASE_LEADING && !replica_is_transferring(r)) {
         broker_set_slowed(r->broker, r->time.is_slowed);
-        broker_tick(r->broker, now_ms, timekeeper_time_ms(&r->time, now_ms));
+        broker_tick(r->broker, now_ms, cluster_clock_time_ms(&r->time, now_ms));
     }
     if (r->archiving.is_active)
         archiving_watch(r);
-    serving_begin_turn(r);
+    serving_begin_iteration(r);
 }
 
 enum status
 replica_transfer(struct replica *r, uint64_t target, uint64_t now_ms)
 {
-    uint64_t left_behind = 0;
+    uint64_t dropped = 0;
     if (r->phase != PHASE_LEADING)
         return rlog_transfer(r->rlog, target, now_ms);
-    enum status st =
-        handover_begin(&r->handover, r->rlog, r->broker, target, &left_behind);
-    if (left_behind > 0)
-        replica_event(r, "leader.transfer_dropped_messages", left_behind);
+    enum status st = transfer_begin(&r->transfer, r->rlog, r->broker, target, &dropped);
+    if (dropped > 0)
+        replica_event(r, "leader.transfer_dropped_messages", dropped);
     return st;
 }
 
 bool
-replica_is_handing_over(const struct replica *r)
+replica_is_transferring(const struct replica *r)
 {
-    return r->handover.step != HANDOVER_NONE;
+    return r->transfer.step != TRANSFER_NONE;
 }
 
 /* One batch to the log. False: no more now. */
@@ -346,7 +346,7 @@ submit_one(struct replica *r)
     if (!r->has_waiting && !broker_take_batch(r->broker, r->now_ms, &r->waiting))
         return false;
     if (!r->has_waiting)
-        loans_add(&r->loans, &r->waiting);
+        body_refs_add(&r->body_refs, &r->waiting);
     r->has_waiting = false;
     struct batch batch = r->waiting;
     /* The log takes a reference in every case; ours is for another try. */
@@ -364,7 +364,7 @@ submit_one(struct replica *r)
     if (st != ST_OK) {
         stop_leading(r);
         enter(r, PHASE_CLAIMING); /* it is elected all the same */
-        tell_route(r);
+        send_route(r);
         return false;
     }
     r->last_submitted = index;
@@ -374,53 +374,53 @@ submit_one(struct replica *r)
 
 /* P4. */
 static void
-try_begin_image(struct replica *r)
+try_begin_snapshot(struct replica *r)
 {
-    if (!replica_is_image_due(r))
+    if (!replica_is_snapshot_due(r))
         return;
-    r->imaging.is_wanted = r->phase == PHASE_LEADING;
+    r->snapshotter.is_wanted = r->phase == PHASE_LEADING;
     bool is_settled = r->phase == PHASE_FOLLOWING;
     if (r->phase == PHASE_LEADING)
         is_settled = r->last_applied >= r->last_submitted && !r->has_waiting &&
                      broker_is_settled(r->broker);
-    if (!is_settled || !imaging_begin(&r->imaging, r->rlog, r->state))
+    if (!is_settled || !snapshotter_begin(&r->snapshotter, r->rlog, r->state))
         return;
-    r->is_image_watched = true;
+    r->is_snapshot_watched = true;
     archiving_sync(r);
-    replica_event(r, "snapshot.begun", r->imaging.index);
+    replica_event(r, "snapshot.begun", r->snapshotter.index);
 }
 
 void
-replica_end_turn(struct replica *r, uint64_t now_ms)
+replica_end_iteration(struct replica *r, uint64_t now_ms)
 {
     r->now_ms = now_ms;
-    check_thawed(r);
+    check_unfenced(r);
     while (r->phase == PHASE_LEADING && submit_one(r))
         ; /* bound: batches of one turn */
     if (r->phase == PHASE_LEADING)
-        handover_go_on(&r->handover, r->rlog, r->broker,
-                       !r->has_waiting && broker_is_settled(r->broker), now_ms);
+        transfer_advance(&r->transfer, r->rlog, r->broker,
+                         !r->has_waiting && broker_is_settled(r->broker), now_ms);
     try_epoch(r);
-    replica_go_on_restoring(r);
-    try_begin_image(r);
+    replica_continue_restoring(r);
+    try_begin_snapshot(r);
     bool is_archived = archiving_is_safe(r); /* P5, TRIM */
-    if (imaging_go_on(&r->imaging, r->rlog, is_archived))
-        replica_event(r, "snapshot.encoded", r->imaging.index);
+    if (snapshotter_step(&r->snapshotter, r->rlog, is_archived))
+        replica_event(r, "snapshot.encoded", r->snapshotter.index);
     if (r->archiving.is_active)
-        archiving_end_turn(r);
-    replica_watch_agreement(r);
+        archiving_end_iteration(r);
+    replica_watch_consistency(r);
 }
 
 void
-replica_take_parcels(struct replica *r, uint64_t now_ms, struct mail_chain *out)
+replica_take_rpcs(struct replica *r, uint64_t now_ms, struct mail_list *out)
 {
-    check_frozen(r, now_ms);
-    check_thawed(r);
+    check_fenced(r, now_ms);
+    check_unfenced(r);
     serving_flush(r, now_ms, out);
 }
 
 static uint64_t
-least(uint64_t a, uint64_t b)
+min(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
@@ -428,16 +428,16 @@ least(uint64_t a, uint64_t b)
 uint64_t
 replica_deadline(const struct replica *r)
 {
-    uint64_t at = least(rlog_deadline(r->rlog), serving_deadline(r));
+    uint64_t at = min(rlog_deadline(r->rlog), serving_deadline(r));
     if (r->phase == PHASE_LEADING) {
-        at = least(at, r->now_ms + LEADER_TURN_MS);
-        at = least(at, broker_deadline(r->broker));
-        if (r->is_frozen && r->thaw_batch == 0)
+        at = min(at, r->now_ms + LEADER_TICK_MS);
+        at = min(at, broker_deadline(r->broker));
+        if (r->is_fenced && r->unfence_batch == 0)
             at = r->now_ms;
     }
     if (r->phase == PHASE_CLAIMING && r->has_own_term)
-        at = least(at, r->now_ms + LEADER_TURN_MS);
-    if (r->imaging.image != NULL && !image_is_done(r->imaging.image))
-        at = least(at, r->now_ms + 1);
-    return least(at, replica_restore_deadline(r));
+        at = min(at, r->now_ms + LEADER_TICK_MS);
+    if (r->snapshotter.snapshot != NULL && !snapshot_is_done(r->snapshotter.snapshot))
+        at = min(at, r->now_ms + 1);
+    return min(at, replica_restore_deadline(r));
 }

@@ -47,7 +47,7 @@ struct replica_callbacks {
     void (*send_cb)(void *ctx, uint64_t peer, const struct rlog_frame *frame);
     /* is_serving or the known leader (0 = none) changed. */
     void (*route_cb)(void *ctx, bool is_serving, uint64_t leader);
-    void (*fatal_cb)(void *ctx, enum status why, const char *what);
+    void (*fatal_cb)(void *ctx, enum status reason, const char *what);
     /* While it opens: so much of the snapshot is loaded. May be NULL. */
     void (*progress_cb)(void *ctx, uint64_t done_bytes, uint64_t total_bytes);
     /* Something worth a line in the log: "leader.elected", "term=7". */
@@ -78,10 +78,10 @@ void replica_close(struct replica *r); /* NULL is fine */
 enum status
 replica_transfer(struct replica *r, uint64_t target, uint64_t now_ms) MUST_USE;
 /* Under way: no event may reach the broker. */
-bool replica_is_handing_over(const struct replica *r);
+bool replica_is_transferring(const struct replica *r);
 
-/* What cluster.h's callbacks say. Frames: the log's, TIMEKEEPER_FRAME, those of gateways, and two that are
- * to be sent only to who takes them: AGREEMENT_FRAME and ARCHIVE_FRAME. */
+/* What cluster.h's callbacks say. Frames: the log's, CLUSTER_CLOCK_FRAME, those of gateways, and two that are
+ * to be sent only to who takes them: CONSISTENCY_FRAME and ARCHIVE_FRAME. */
 void replica_peer_up(struct replica *r, uint64_t peer, uint64_t now_ms);
 void
 replica_peer_down(struct replica *r, uint64_t peer, bool was_refused, uint64_t now_ms);
@@ -96,19 +96,19 @@ enum status replica_receive(struct replica *r,
 void replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms);
 /* May requests be handed in now? No while too much waits for the log or the archives,
  * an image is about to begin, or leadership is handed over. */
-bool replica_takes_requests(const struct replica *r);
-void replica_handle(struct replica *r, struct parcel *parcel); /* takes it */
-/* The answer to an administrator's command that left by replica_take_parcels(), or the
- * PARCEL_CLOSE of its client with the same origin; takes it. */
-void replica_answer(struct replica *r, struct parcel *parcel);
+bool replica_accepts_requests(const struct replica *r);
+void replica_handle(struct replica *r, struct rpc_msg *rpc); /* takes it */
+/* The answer to an administrator's command that left by replica_take_rpcs(), or the
+ * RPC_CLOSE of its client with the same origin; takes it. */
+void replica_reply(struct replica *r, struct rpc_msg *rpc);
 /* As broker_add_usage(), on any node. */
 void
 replica_add_usage(struct replica *r, uint32_t queue, uint64_t sent, uint64_t received);
 /* The end of a turn: open decisions become entries, the image goes on. */
-void replica_end_turn(struct replica *r, uint64_t now_ms);
+void replica_end_iteration(struct replica *r, uint64_t now_ms);
 /* What may leave now. now_ms is read anew: a process that was stopped in between must
  * not speak (P3). */
-void replica_take_parcels(struct replica *r, uint64_t now_ms, struct mail_chain *out);
+void replica_take_rpcs(struct replica *r, uint64_t now_ms, struct mail_list *out);
 /* Absolute ms at which the next turn must come at the latest. */
 uint64_t replica_deadline(const struct replica *r);
 
@@ -116,25 +116,25 @@ struct replica_status {
     struct rlog_status log;
     struct gateway_status gateway;
     bool is_serving; /* as the leader */
-    bool is_frozen;
+    bool is_fenced;
     uint64_t digest_index;
-    uint64_t images_total;      /* snapshots taken */
-    uint64_t images_failed;     /* begun, and not stored: there was no room */
-    uint64_t image_bytes;       /* of the one that is being taken, so far; 0: none is */
-    uint64_t restores_total;    /* of others, installed since the node has started */
-    uint64_t differences_total; /* peers found to have applied something else */
-    int64_t cluster_skew_ms;    /* cluster time minus the majority of the clocks */
-    int64_t node_skew_ms;       /* this node's wall clock minus cluster time */
+    uint64_t snapshots_total;  /* snapshots taken */
+    uint64_t snapshots_failed; /* begun, and not stored: there was no room */
+    uint64_t snapshot_bytes;   /* of the one that is being taken, so far; 0: none is */
+    uint64_t restores_total;   /* of others, installed since the node has started */
+    uint64_t mismatches_total; /* peers found to have applied something else */
+    int64_t cluster_skew_ms;   /* cluster time minus the majority of the clocks */
+    int64_t node_skew_ms;      /* this node's wall clock minus cluster time */
 };
 void replica_get_status(const struct replica *r, struct replica_status *ret_status);
 /* Returns true if this node leads, or if its gateway can reach the leader. */
 bool replica_accepts_clients(const struct replica *r);
 /* Up to which a majority is known to have applied the same as this node; 0: none is. */
-uint64_t replica_agreed_index(const struct replica *r);
+uint64_t replica_verified_index(const struct replica *r);
 
 /* A snapshot at that index or later is taken as soon as it can be, whatever the size of
- * the log. It is forgotten when one fails (images_failed). */
-void replica_want_image(struct replica *r, uint64_t index);
+ * the log. It is forgotten when one fails (snapshots_failed). */
+void replica_request_snapshot(struct replica *r, uint64_t index);
 
 /* Borrowed; the state changes its address when a snapshot is installed. */
 struct rlog *replica_rlog(struct replica *r);

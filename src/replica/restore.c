@@ -12,14 +12,15 @@
 static void
 put_in_force(struct replica *r, struct state *fresh)
 {
-    uint64_t index = r->imaging.load_index;
-    imaging_cancel(&r->imaging, r->rlog);
+    uint64_t index = r->snapshotter.load_index;
+    snapshotter_cancel(&r->snapshotter, r->rlog);
     struct state *old = r->state;
     r->state = fresh;
     state_skip(fresh, index);
-    fresh->directory_version = old->directory_version + 1;
+    fresh->queue_cache_version = old->queue_cache_version + 1;
     LIST_FOREACH (node, &fresh->queues)
-        CONTAINER_OF(node, struct queue, in_state)->changed = fresh->directory_version;
+        CONTAINER_OF(node, struct queue, in_state)->changed =
+            fresh->queue_cache_version;
     fresh->access_version += old->access_version + 1;
     broker_set_state(r->broker, fresh);
     gateway_set_state(r->gateway, fresh);
@@ -35,11 +36,11 @@ static enum status
 load_some(struct replica *r)
 {
     struct state *fresh = NULL;
-    enum status st = imaging_go_on_loading(&r->imaging, r->rlog, &fresh);
+    enum status st = snapshotter_load_step(&r->snapshotter, r->rlog, &fresh);
     if (st == ST_OK)
         put_in_force(r, fresh);
     else if (st == ST_VERSION)
-        r->callbacks.fatal_cb(r->callbacks.ctx, st, r->imaging.needs);
+        r->callbacks.fatal_cb(r->callbacks.ctx, st, r->snapshotter.needs);
     return st;
 }
 
@@ -50,14 +51,14 @@ replica_restore_cb(void *ctx, uint64_t index, uint64_t term)
     enum status st = ST_AGAIN;
     r->restore.term = term;
     assert(r->phase == PHASE_FOLLOWING);
-    imaging_begin_load(&r->imaging, r->rlog, index);
+    snapshotter_begin_load(&r->snapshotter, r->rlog, index);
     if (r->restore.is_open) {
         replica_event(r, "snapshot.restoring", index);
         return ST_AGAIN;
     }
     while (st == ST_AGAIN) { /* bound: the image's size */
         if (r->callbacks.progress_cb != NULL)
-            r->callbacks.progress_cb(r->callbacks.ctx, r->imaging.load_offset,
+            r->callbacks.progress_cb(r->callbacks.ctx, r->snapshotter.load_offset,
                                      rlog_snapshot_bytes(r->rlog));
         st = load_some(r);
     }
@@ -65,16 +66,16 @@ replica_restore_cb(void *ctx, uint64_t index, uint64_t term)
 }
 
 void
-replica_go_on_restoring(struct replica *r)
+replica_continue_restoring(struct replica *r)
 {
     if (r->now_ms < r->restore.next_ms)
         return;
-    if (r->imaging.loader != NULL) {
+    if (r->snapshotter.loader != NULL) {
         enum status st = load_some(r);
         if (st != ST_AGAIN)
             rlog_restored(r->rlog, st, r->now_ms);
     } else if (r->restore.old != NULL &&
-               state_take_apart(r->restore.old, FREE_OBJECTS)) {
+               state_free_step(r->restore.old, FREE_OBJECTS)) {
         r->restore.old = NULL;
     }
     r->restore.next_ms = r->now_ms + PAUSE_MS;
@@ -83,6 +84,6 @@ replica_go_on_restoring(struct replica *r)
 uint64_t
 replica_restore_deadline(const struct replica *r)
 {
-    bool is_busy = r->imaging.loader != NULL || r->restore.old != NULL;
+    bool is_busy = r->snapshotter.loader != NULL || r->restore.old != NULL;
     return is_busy ? r->restore.next_ms : UINT64_MAX;
 }

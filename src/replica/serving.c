@@ -15,41 +15,42 @@ serving_open(struct replica *r, const struct replica_options *options)
         .sender = r->sender,
     };
     r->gateway = gateway_new(&own, r->state);
-    const struct hub_options hub = {r->broker, r->gateway, r->election_ms, r->sender};
-    r->hub = hub_new(&hub);
-    loans_init(&r->loans);
+    const struct gateway_leader_options gateway_leader = {r->broker, r->gateway,
+                                                          r->election_ms, r->sender};
+    r->gateway_leader = gateway_leader_new(&gateway_leader);
+    body_refs_init(&r->body_refs);
 }
 
 void
 serving_close(struct replica *r)
 {
-    loans_fini(&r->loans);
-    hub_free(r->hub);
+    body_refs_fini(&r->body_refs);
+    gateway_leader_free(r->gateway_leader);
     gateway_free(r->gateway);
 }
 
 static void
-turn_gateway(struct replica *r)
+tick_gateway(struct replica *r)
 {
-    gateway_turn(r->gateway,
+    gateway_tick(r->gateway,
                  (struct gateway_view){r->leader, r->phase == PHASE_LEADING},
                  r->now_ms);
 }
 
 void
-serving_begin_reign(struct replica *r)
+serving_begin_epoch(struct replica *r)
 {
     struct rlog_status log;
     rlog_get_status(r->rlog, &log);
-    turn_gateway(r);
-    hub_begin(r->hub, r->state->epoch_floor_ms, &log, r->now_ms);
+    tick_gateway(r);
+    gateway_leader_begin(r->gateway_leader, r->state->epoch_floor_ms, &log, r->now_ms);
 }
 
 void
-serving_end_reign(struct replica *r)
+serving_end_epoch(struct replica *r)
 {
-    hub_end(r->hub);
-    loans_end(&r->loans, NULL);
+    gateway_leader_end(r->gateway_leader);
+    body_refs_end(&r->body_refs, NULL);
 }
 
 void
@@ -57,14 +58,15 @@ serving_committed(struct replica *r, const struct rlog_entry *entry)
 {
     if (entry->type != RLOG_COMMAND)
         return;
-    loans_end(&r->loans, entry->blob);
+    body_refs_end(&r->body_refs, entry->blob);
     gateway_read_entry(r->gateway, entry->index, rlog_payload(entry));
 }
 
 bool
-replica_takes_requests(const struct replica *r)
+replica_accepts_requests(const struct replica *r)
 {
-    return !r->imaging.is_wanted && !r->has_waiting && !replica_is_handing_over(r) &&
+    return !r->snapshotter.is_wanted && !r->has_waiting &&
+           !replica_is_transferring(r) &&
            (r->phase != PHASE_LEADING ||
             r->archiving.waiting_bytes < ARCHIVING_BUSY_BYTES) &&
            broker_open_bytes(r->broker) < LIMIT_ENTRY_BYTES;
@@ -73,7 +75,7 @@ replica_takes_requests(const struct replica *r)
 static bool
 broker_takes(const struct replica *r)
 {
-    return r->phase == PHASE_LEADING && replica_takes_requests(r);
+    return r->phase == PHASE_LEADING && replica_accepts_requests(r);
 }
 
 /* This node's own clients and those of the others take turns. */
@@ -82,35 +84,35 @@ hand_in_all(struct replica *r)
 {
     for (bool has_more = true;
          has_more && broker_takes(r);) { /* bound: what has come */
-        has_more = hub_take_own(r->hub);
-        has_more = hub_take_other(r->hub) || has_more;
+        has_more = gateway_leader_forward_local(r->gateway_leader);
+        has_more = gateway_leader_forward_remote(r->gateway_leader) || has_more;
     }
 }
 
 void
-serving_begin_turn(struct replica *r)
+serving_begin_iteration(struct replica *r)
 {
-    if (r->told_commit.index > r->last_applied)
-        rlog_hear_commit(r->rlog, &r->told_commit, r->now_ms);
-    turn_gateway(r);
+    if (r->reported_commit.index > r->last_applied)
+        rlog_learn_commit(r->rlog, &r->reported_commit, r->now_ms);
+    tick_gateway(r);
     hand_in_all(r); /* attaches, which may end a wait */
     if (broker_takes(r))
-        hub_turn(r->hub, r->now_ms);
+        gateway_leader_tick(r->gateway_leader, r->now_ms);
     hand_in_all(r);
 }
 
 void
-replica_handle(struct replica *r, struct parcel *parcel)
+replica_handle(struct replica *r, struct rpc_msg *rpc)
 {
-    gateway_handle(r->gateway, parcel);
+    gateway_handle(r->gateway, rpc);
     if (broker_takes(r))
-        (void)hub_take_own(r->hub);
+        (void)gateway_leader_forward_local(r->gateway_leader);
 }
 
 void
-replica_answer(struct replica *r, struct parcel *parcel)
+replica_reply(struct replica *r, struct rpc_msg *rpc)
 {
-    hub_give(r->hub, parcel);
+    gateway_leader_deliver(r->gateway_leader, rpc);
 }
 
 void
@@ -123,32 +125,36 @@ replica_add_usage(struct replica *r, uint32_t queue, uint64_t sent, uint64_t rec
 }
 
 void
-serving_flush(struct replica *r, uint64_t now_ms, struct mail_chain *out)
+serving_flush(struct replica *r, uint64_t now_ms, struct mail_list *out)
 {
-    struct mail_chain for_node = {NULL, NULL};
+    struct mail_list for_node = {NULL, NULL};
     if (r->phase == PHASE_LEADING)
-        hub_flush(r->hub, r->is_frozen ? 0 : r->last_applied, now_ms, &for_node);
+        gateway_leader_flush(r->gateway_leader, r->is_fenced ? 0 : r->last_applied,
+                             now_ms, &for_node);
     gateway_flush(r->gateway, now_ms, out);
-    parcel_chain_move(out, &for_node);
+    rpc_list_move(out, &for_node);
 }
 
 uint64_t
 serving_deadline(const struct replica *r)
 {
     uint64_t at_ms = gateway_deadline(r->gateway);
-    if (broker_takes(r) && hub_has_requests(r->hub))
+    if (broker_takes(r) && gateway_leader_has_requests(r->gateway_leader))
         at_ms = 0;
-    if (r->phase == PHASE_LEADING && hub_deadline(r->hub) < at_ms)
-        at_ms = hub_deadline(r->hub);
+    if (r->phase == PHASE_LEADING && gateway_leader_deadline(r->gateway_leader) < at_ms)
+        at_ms = gateway_leader_deadline(r->gateway_leader);
     return at_ms < r->now_ms ? r->now_ms : at_ms;
 }
 
 static enum status
-receive_with_loans(struct replica *r, uint64_t peer, struct blob *body, uint64_t now_ms)
+receive_with_body_refs(struct replica *r,
+                       uint64_t peer,
+                       struct blob *body,
+                       uint64_t now_ms)
 {
     struct blob *frame = NULL;
     uint8_t kind = 0;
-    enum status st = loans_fill(r->gateway, blob_slice(body), &kind, &frame);
+    enum status st = body_refs_fill(r->gateway, blob_slice(body), &kind, &frame);
     if (st != ST_OK)
         return st == ST_NOTFOUND ? ST_OK : st;
     st = rlog_receive(r->rlog, peer, kind, frame, now_ms);
@@ -160,16 +166,17 @@ enum status
 serving_receive(
     struct replica *r, uint64_t peer, uint8_t kind, struct blob *body, uint64_t now_ms)
 {
-    struct gateway_head head;
-    if (kind == GATEWAY_LOAN_FRAME)
-        return receive_with_loans(r, peer, body, now_ms);
-    if (gateway_frame_read(blob_slice(body), &head) != ST_OK)
+    struct gateway_header header;
+    if (kind == GATEWAY_BODY_REF_FRAME)
+        return receive_with_body_refs(r, peer, body, now_ms);
+    if (gateway_frame_read(blob_slice(body), &header) != ST_OK)
         return ST_INVALID;
-    if (head.type == GATEWAY_HELLO || head.type == GATEWAY_UP ||
-        head.type == GATEWAY_USAGE)
-        return hub_receive(r->hub, peer, &head, body, now_ms);
-    if (head.term > r->told_commit.term ||
-        (head.term == r->told_commit.term && head.commit > r->told_commit.index))
-        r->told_commit = (struct rlog_commit){peer, head.term, head.commit};
-    return gateway_receive(r->gateway, peer, &head, body, now_ms);
+    if (header.type == GATEWAY_HELLO || header.type == GATEWAY_UP ||
+        header.type == GATEWAY_USAGE)
+        return gateway_leader_receive(r->gateway_leader, peer, &header, body, now_ms);
+    if (header.term > r->reported_commit.term ||
+        (header.term == r->reported_commit.term &&
+         header.commit > r->reported_commit.index))
+        r->reported_commit = (struct rlog_commit){peer, header.term, header.commit};
+    return gateway_receive(r->gateway, peer, &header, body, now_ms);
 }

@@ -7,93 +7,94 @@
 #include <assert.h>
 #include <stdio.h>
 
-#define IMAGE_STEP_OBJECTS  512
-#define IMAGE_BACKLOG_BYTES (4u << 20)
-#define SNAPSHOT_BYTES      (64u << 20)
+#define SNAPSHOT_STEP_OBJECTS  512
+#define SNAPSHOT_BACKLOG_BYTES (4u << 20)
+#define SNAPSHOT_BYTES         (64u << 20)
 
 void
-imaging_init(struct imaging *m, uint64_t least_bytes)
+snapshotter_init(struct snapshotter *m, uint64_t min_bytes)
 {
-    *m = (struct imaging){.least_bytes =
-                              least_bytes != 0 ? least_bytes : SNAPSHOT_BYTES};
+    *m = (struct snapshotter){.min_bytes = min_bytes != 0 ? min_bytes : SNAPSHOT_BYTES};
 }
 
 bool
-imaging_is_due(const struct imaging *m, const struct rlog *rlog)
+snapshotter_is_due(const struct snapshotter *m, const struct rlog *rlog)
 {
-    uint64_t least = m->bytes > m->least_bytes ? m->bytes : m->least_bytes;
-    return m->image == NULL && (m->is_wanted || rlog_log_bytes(rlog) >= least);
+    uint64_t min = m->bytes > m->min_bytes ? m->bytes : m->min_bytes;
+    return m->snapshot == NULL && (m->is_wanted || rlog_log_bytes(rlog) >= min);
 }
 
 bool
-imaging_begin(struct imaging *m, struct rlog *rlog, struct state *state)
+snapshotter_begin(struct snapshotter *m, struct rlog *rlog, struct state *state)
 {
-    assert(m->image == NULL);
+    assert(m->snapshot == NULL);
     m->is_wanted = false;
     if (rlog_snapshot_begin(rlog, &m->index) != ST_OK)
         return false;
     assert(state->applied == m->index);
-    m->image = image_begin(state);
+    m->snapshot = snapshot_begin(state);
     m->bytes = 0;
     return true;
 }
 
 bool
-imaging_go_on(struct imaging *m, struct rlog *rlog, bool may_finish)
+snapshotter_step(struct snapshotter *m, struct rlog *rlog, bool may_finish)
 {
-    struct blob *piece = NULL;
-    if (m->image == NULL || rlog_snapshot_backlog_bytes(rlog) > IMAGE_BACKLOG_BYTES)
+    struct blob *chunk = NULL;
+    if (m->snapshot == NULL ||
+        rlog_snapshot_backlog_bytes(rlog) > SNAPSHOT_BACKLOG_BYTES)
         return false;
-    image_step(m->image, IMAGE_STEP_OBJECTS);
-    while ((piece = image_next(m->image)) != NULL) { /* bound: one step's pieces */
-        m->bytes += piece->size;
-        rlog_snapshot_write(rlog, piece);
+    snapshot_step(m->snapshot, SNAPSHOT_STEP_OBJECTS);
+    while ((chunk = snapshot_next(m->snapshot)) !=
+           NULL) { /* bound: one step's pieces */
+        m->bytes += chunk->size;
+        rlog_snapshot_write(rlog, chunk);
     }
-    if (!image_is_done(m->image) || !may_finish)
+    if (!snapshot_is_done(m->snapshot) || !may_finish)
         return false;
-    image_end(m->image);
-    m->image = NULL;
+    snapshot_end(m->snapshot);
+    m->snapshot = NULL;
     rlog_snapshot_finish(rlog);
-    m->images_total++;
+    m->snapshots_total++;
     return true;
 }
 
 void
-imaging_cancel(struct imaging *m, struct rlog *rlog)
+snapshotter_cancel(struct snapshotter *m, struct rlog *rlog)
 {
-    if (m->image == NULL)
+    if (m->snapshot == NULL)
         return;
-    image_end(m->image);
-    m->image = NULL;
+    snapshot_end(m->snapshot);
+    m->snapshot = NULL;
     rlog_snapshot_cancel(rlog);
 }
 
 void
-imaging_begin_load(struct imaging *m, struct rlog *rlog, uint64_t index)
+snapshotter_begin_load(struct snapshotter *m, struct rlog *rlog, uint64_t index)
 {
-    imaging_cancel_load(m);
+    snapshotter_cancel_load(m);
     mem_load_begin();
-    m->loader = image_loader_new();
+    m->loader = snapshot_loader_new();
     m->load_index = index;
     m->load_offset = 0;
-    image_loader_expect(m->loader, rlog_snapshot_bytes(rlog));
+    snapshot_loader_expect(m->loader, rlog_snapshot_bytes(rlog));
 }
 
 void
-imaging_cancel_load(struct imaging *m)
+snapshotter_cancel_load(struct snapshotter *m)
 {
     if (m->loader == NULL)
         return;
-    image_loader_free(m->loader);
+    snapshot_loader_free(m->loader);
     m->loader = NULL;
     mem_load_end();
 }
 
 static enum status
-finish_load(struct imaging *m, struct state **ret_state)
+finish_load(struct snapshotter *m, struct state **ret_state)
 {
     struct state *fresh = NULL;
-    enum status st = image_loader_finish(m->loader, &fresh);
+    enum status st = snapshot_loader_finish(m->loader, &fresh);
     m->loader = NULL;
     mem_load_end();
     if (st != ST_OK)
@@ -108,26 +109,29 @@ finish_load(struct imaging *m, struct state **ret_state)
 }
 
 enum status
-imaging_go_on_loading(struct imaging *m, struct rlog *rlog, struct state **ret_state)
+snapshotter_load_step(struct snapshotter *m,
+                      struct rlog *rlog,
+                      struct state **ret_state)
 {
-    struct blob *piece = NULL;
+    struct blob *chunk = NULL;
     assert(m->loader != NULL);
     enum status st =
-        rlog_snapshot_read(rlog, m->load_offset, LIMIT_SNAPSHOT_CHUNK, &piece);
-    if (st == ST_OK && piece->size == 0) {
-        blob_put(piece);
+        rlog_snapshot_read(rlog, m->load_offset, LIMIT_SNAPSHOT_CHUNK, &chunk);
+    if (st == ST_OK && chunk->size == 0) {
+        blob_put(chunk);
         return finish_load(m, ret_state);
     }
     if (st == ST_OK) {
-        m->load_offset += piece->size;
-        st = image_loader_feed(m->loader, blob_slice(piece));
-        blob_put(piece);
+        m->load_offset += chunk->size;
+        st = snapshot_loader_feed(m->loader, blob_slice(chunk));
+        blob_put(chunk);
         mem_load_step();
     }
     if (st == ST_OK)
         return ST_AGAIN;
     if (st == ST_VERSION)
-        (void)snprintf(m->needs, sizeof m->needs, "%s", image_loader_needs(m->loader));
-    imaging_cancel_load(m);
+        (void)snprintf(m->needs, sizeof m->needs, "%s",
+                       snapshot_loader_needs(m->loader));
+    snapshotter_cancel_load(m);
     return st;
 }

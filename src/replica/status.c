@@ -8,29 +8,30 @@ replica_get_status(const struct replica *r, struct replica_status *ret_status)
 {
     memset(ret_status, 0, sizeof *ret_status);
     rlog_get_status(r->rlog, &ret_status->log);
-    ret_status->is_serving = r->phase == PHASE_LEADING && !r->is_frozen;
+    ret_status->is_serving = r->phase == PHASE_LEADING && !r->is_fenced;
     ret_status->gateway = *gateway_status(r->gateway);
-    ret_status->is_frozen = r->is_frozen;
+    ret_status->is_fenced = r->is_fenced;
     ret_status->digest_index = r->state->applied;
-    ret_status->images_total = r->imaging.images_total;
-    ret_status->images_failed = r->images_failed;
-    ret_status->image_bytes = r->imaging.image != NULL ? r->imaging.bytes + 1 : 0;
+    ret_status->snapshots_total = r->snapshotter.snapshots_total;
+    ret_status->snapshots_failed = r->snapshots_failed;
+    ret_status->snapshot_bytes =
+        r->snapshotter.snapshot != NULL ? r->snapshotter.bytes + 1 : 0;
     ret_status->restores_total = r->restore.total;
-    ret_status->differences_total = r->agreement.differences_total;
-    ret_status->cluster_skew_ms = timekeeper_cluster_skew_ms(&r->time, r->now_ms);
-    ret_status->node_skew_ms = timekeeper_node_skew_ms(&r->time, r->now_ms);
+    ret_status->mismatches_total = r->consistency.mismatches_total;
+    ret_status->cluster_skew_ms = cluster_clock_cluster_skew_ms(&r->time, r->now_ms);
+    ret_status->node_skew_ms = cluster_clock_node_skew_ms(&r->time, r->now_ms);
 }
 
 bool
 replica_accepts_clients(const struct replica *r)
 {
-    return r->phase == PHASE_LEADING || gateway_status(r->gateway)->takes_clients;
+    return r->phase == PHASE_LEADING || gateway_status(r->gateway)->accepts_clients;
 }
 
 uint64_t
-replica_agreed_index(const struct replica *r)
+replica_verified_index(const struct replica *r)
 {
-    return agreement_majority_index(&r->agreement, r->rlog);
+    return consistency_majority_index(&r->consistency, r->rlog);
 }
 
 struct rlog *
@@ -62,7 +63,8 @@ replica_batch_status(const struct replica *r, uint64_t lead_count, uint64_t batc
 {
     if (r->phase != PHASE_LEADING || r->lead_count != lead_count)
         return ST_CLOSED;
-    return broker_committed_batch(r->broker) >= batch && !hub_holds(r->hub, batch)
+    return broker_committed_batch(r->broker) >= batch &&
+                   !gateway_leader_is_holding(r->gateway_leader, batch)
                ? ST_OK
                : ST_AGAIN;
 }

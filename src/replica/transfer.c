@@ -4,47 +4,47 @@
 #include <assert.h>
 
 enum status
-handover_begin(struct handover *h,
+transfer_begin(struct transfer *h,
                struct rlog *rlog,
                struct broker *b,
                uint64_t target,
-               uint64_t *ret_left_behind)
+               uint64_t *ret_dropped)
 {
-    if (h->step != HANDOVER_NONE)
+    if (h->step != TRANSFER_NONE)
         return ST_AGAIN;
     enum status st = rlog_can_transfer(rlog, target);
     if (st != ST_OK)
         return st;
-    h->step = HANDOVER_PASSING_ON;
+    h->step = TRANSFER_FORWARDING;
     h->target = target;
-    *ret_left_behind = broker_pass_on(b);
+    *ret_dropped = broker_begin_transfer(b);
     return ST_OK;
 }
 
 static void
-stay(struct handover *h, struct broker *b)
+stay(struct transfer *h, struct broker *b)
 {
-    h->step = HANDOVER_NONE;
-    broker_keep(b);
+    h->step = TRANSFER_NONE;
+    broker_abort_transfer(b);
 }
 
 void
-handover_go_on(struct handover *h,
-               struct rlog *rlog,
-               struct broker *b,
-               bool is_submitted,
-               uint64_t now_ms)
+transfer_advance(struct transfer *h,
+                 struct rlog *rlog,
+                 struct broker *b,
+                 bool is_submitted,
+                 uint64_t now_ms)
 {
     struct rlog_status status;
     assert(broker_is_leading(b));
-    if (h->step == HANDOVER_PASSING_ON && is_submitted) {
+    if (h->step == TRANSFER_FORWARDING && is_submitted) {
         if (rlog_transfer(rlog, h->target, now_ms) == ST_OK)
-            h->step = HANDOVER_MOVING;
+            h->step = TRANSFER_MOVING;
         else
             stay(h, b);
         return;
     }
-    if (h->step != HANDOVER_MOVING)
+    if (h->step != TRANSFER_MOVING)
         return;
     rlog_get_status(rlog, &status);
     if (!status.is_transferring)

@@ -13,12 +13,12 @@
 static const struct {
     const char *name;
     uint8_t right;
-} rights[] = {
+} permissions[] = {
     {"publish", ACCESS_PUBLISH}, {"consume", ACCESS_CONSUME},
     {"inspect", ACCESS_INSPECT}, {"manage", ACCESS_MANAGE},
     {"admin", ACCESS_ADMIN},
 };
-#define RIGHT_COUNT (sizeof(rights) / sizeof(rights[0]))
+#define RIGHT_COUNT (sizeof(permissions) / sizeof(permissions[0]))
 
 struct access_keys *
 access_keys_new(uint32_t count)
@@ -92,30 +92,30 @@ rule_fits(const struct access_rule *rule, struct slice queue)
 }
 
 uint8_t
-access_rights(const struct access_key *key, struct slice queue)
+access_permissions(const struct access_key *key, struct slice queue)
 {
     uint8_t sum = 0;
     for (unsigned i = 0; i < key->rule_count; i++)
         if (rule_fits(&key->rules[i], queue))
-            sum |= key->rules[i].rights;
+            sum |= key->rules[i].permissions;
     return sum;
 }
 
 bool
-access_judge(const struct access_key *key,
+access_check(const struct access_key *key,
              struct slice queue,
              uint8_t needed,
              struct access_verdict *ret_verdict)
 {
     const struct slice suffix = slice_from_text(SUBSCRIPTION_DLQ_SUFFIX);
-    unsigned held = access_rights(key, queue);
+    unsigned held = access_permissions(key, queue);
     *ret_verdict = (struct access_verdict){.denies_queue = (held & needed) == 0};
     if (queue.size <= suffix.size ||
         memcmp(slice_end(queue) - suffix.size, suffix.data, suffix.size) != 0)
         return !ret_verdict->denies_queue;
     struct slice subscription = slice_of(queue.data, queue.size - suffix.size);
     held &= ~(unsigned)ACCESS_CONSUME;
-    held |= access_rights(key, subscription) & (ACCESS_INSPECT | ACCESS_MANAGE);
+    held |= access_permissions(key, subscription) & (ACCESS_INSPECT | ACCESS_MANAGE);
     if ((held & ACCESS_MANAGE) != 0)
         held |= ACCESS_CONSUME;
     ret_verdict->denies_dlq = (held & needed) == 0;
@@ -138,15 +138,15 @@ access_key_viewer(const struct access_key *key)
 
 /* The next piece of text up to one of the separator, which goes with it. */
 static struct slice
-next_piece(struct slice *text, uint8_t separator)
+next_chunk(struct slice *text, uint8_t separator)
 {
     const uint8_t *end =
         text->size == 0 ? NULL : memchr(text->data, separator, text->size);
     size_t size = end == NULL ? text->size : (size_t)(end - text->data);
-    struct slice piece = slice_of(text->data, size);
+    struct slice chunk = slice_of(text->data, size);
     *text = end == NULL ? slice_of(slice_end(*text), 0)
                         : slice_of(end + 1, text->size - size - 1);
-    return piece;
+    return chunk;
 }
 
 static bool
@@ -181,24 +181,24 @@ static uint8_t
 right_of(struct slice name)
 {
     for (size_t i = 0; i < RIGHT_COUNT; i++)
-        if (slice_equal(name, slice_from_text(rights[i].name)))
-            return rights[i].right;
+        if (slice_equal(name, slice_from_text(permissions[i].name)))
+            return permissions[i].right;
     return 0;
 }
 
 static const char *
 parse_rule(struct slice text, struct access_rule *rule)
 {
-    const char *error = parse_pattern(next_piece(&text, ':'), rule);
+    const char *error = parse_pattern(next_chunk(&text, ':'), rule);
     if (error != NULL)
         return error;
     bool is_cut = text.size == 0 || text.data[text.size - 1] == ',';
     do {
-        uint8_t right = right_of(next_piece(&text, ','));
+        uint8_t right = right_of(next_chunk(&text, ','));
         if (right == 0 || is_cut)
             return "after a rule's : come rights with commas between them: publish, "
                    "consume, inspect, manage, admin";
-        rule->rights |= right;
+        rule->permissions |= right;
     } while (text.size > 0);
     return NULL;
 }
@@ -210,7 +210,7 @@ parse_rules(struct slice text, struct access_key *key)
         return "the rules have at most 1024 characters together";
     key->rule_count = 0;
     while (text.size > 0) {
-        struct slice rule = next_piece(&text, ' ');
+        struct slice rule = next_chunk(&text, ' ');
         if (rule.size == 0)
             continue;
         if (key->rule_count == ACCESS_RULES)
@@ -248,10 +248,10 @@ format_rule(const struct access_rule *rule, struct bytes *out)
         bytes_put_u8(out, '*');
     uint8_t before = ':';
     for (size_t i = 0; i < RIGHT_COUNT; i++) {
-        if ((rule->rights & rights[i].right) == 0)
+        if ((rule->permissions & permissions[i].right) == 0)
             continue;
         bytes_put_u8(out, before);
-        bytes_put_text(out, rights[i].name);
+        bytes_put_text(out, permissions[i].name);
         before = ',';
     }
 }
@@ -276,18 +276,18 @@ access_is_same_secret(struct slice a, struct slice b)
 }
 
 static bool
-is_word(struct slice text, size_t most)
+is_word(struct slice text, size_t max)
 {
     for (size_t i = 0; i < text.size; i++)
         if (!is_name_char(text.data[i]))
             return false;
-    return text.size > 0 && text.size <= most;
+    return text.size > 0 && text.size <= max;
 }
 
 bool
 access_login_read(struct slice pair, struct access_login *ret_login)
 {
-    struct slice id = next_piece(&pair, ':');
+    struct slice id = next_chunk(&pair, ':');
     if (!is_word(id, ACCESS_ID_BYTES) || !is_word(pair, ACCESS_SECRET_BYTES))
         return false;
     memset(ret_login, 0, sizeof *ret_login);

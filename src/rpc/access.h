@@ -22,7 +22,7 @@
 #define ACCESS_PATTERN_BYTES                                                           \
     LIMIT_QUEUE_NAME_BYTES /* a queue's name, or the beginning of one and a * */
 
-enum access_right {
+enum access_permission {
     ACCESS_PUBLISH = 1 << 0,
     ACCESS_CONSUME = 1 << 1,
     ACCESS_INSPECT = 1 << 2,
@@ -37,8 +37,8 @@ enum access_right {
 
 struct access_rule {
     uint8_t pattern_size;
-    bool is_prefix; /* it ended with * */
-    uint8_t rights; /* bits */
+    bool is_prefix;      /* it ended with * */
+    uint8_t permissions; /* bits */
     char pattern[ACCESS_PATTERN_BYTES];
 };
 
@@ -70,7 +70,7 @@ void access_keys_put(struct access_keys *set); /* wipes with the last reference 
 const struct access_key *access_key_find(const struct access_keys *set,
                                          struct slice id);
 /* All the rights that a key has on a queue's name, in any of its rules. */
-uint8_t access_rights(const struct access_key *key, struct slice queue);
+uint8_t access_permissions(const struct access_key *key, struct slice queue);
 
 /* What a client shows who does not sign its requests. */
 struct access_login {
@@ -100,7 +100,7 @@ struct access_verdict {
 };
 
 /* needed: one of these rights is enough. False: denied, whatever the queue is. */
-bool access_judge(const struct access_key *key,
+bool access_check(const struct access_key *key,
                   struct slice queue,
                   uint8_t needed,
                   struct access_verdict *ret_verdict) MUST_USE;

@@ -5,26 +5,26 @@
 
 #include "rpc/rpc.h"
 
-#define INQUIRY_NAME_BYTES 48
+#define ADMIN_REQUEST_NAME_BYTES 48
 
-enum inquiry_form {
-    INQUIRY_FIELDS, /* name, and text as in admin/json_request.h; the answer is JSON */
-    INQUIRY_WATCH,  /* the same, again and again until the connection ends */
+enum admin_request_form {
+    ADMIN_REQUEST_FIELDS, /* name, and text as in admin/json_request.h; the answer is JSON */
+    ADMIN_REQUEST_WATCH, /* the same, again and again until the connection ends */
     /* text is a line of the control socket, and the answer what that would send: in
      * pieces, for each of which the inquiry comes to the core again. */
-    INQUIRY_LINE,
+    ADMIN_REQUEST_LINE,
 };
 
-struct inquiry {
-    struct parcel parcel;
-    enum inquiry_form form;
+struct admin_request {
+    struct rpc_msg rpc;
+    enum admin_request_form form;
     struct access_login login;
-    char name[INQUIRY_NAME_BYTES]; /* "queue list" */
+    char name[ADMIN_REQUEST_NAME_BYTES]; /* "queue list" */
     struct bytes text;
     /* The core fills in: */
     unsigned status; /* of HTTP; 0: not answered */
     bool has_more;
-    struct bytes answer;
+    struct bytes reply;
     /* The door's own: */
     unsigned login_tries;
     bool has_begun;     /* the head of the response is out */

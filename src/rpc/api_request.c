@@ -8,136 +8,145 @@
 #include <assert.h>
 #include <string.h>
 
-struct call_with_lists {
-    struct call call; /* first: it is freed as this */
-    struct call_handle handles[CALL_ENTRIES];
-    uint32_t handle_secs[CALL_ENTRIES];
-    struct call_setting settings[SETTING_COUNT];
-    struct call_result results[CALL_ENTRIES];
+struct api_with_lists {
+    struct api_request api; /* first: it is freed as this */
+    struct api_receipt_handle handles[API_ENTRIES];
+    uint32_t handle_secs[API_ENTRIES];
+    struct api_setting settings[SETTING_COUNT];
+    struct api_result results[API_ENTRIES];
 };
 
 /* all may be NULL. */
-static struct call *
-point_to_lists(struct call_with_lists *all)
+static struct api_request *
+point_to_lists(struct api_with_lists *all)
 {
     if (all == NULL)
         return NULL;
-    all->call.handles = all->handles;
-    all->call.handle_secs = all->handle_secs;
-    all->call.settings = all->settings;
-    all->call.results = all->results;
-    return &all->call;
+    all->api.handles = all->handles;
+    all->api.handle_secs = all->handle_secs;
+    all->api.settings = all->settings;
+    all->api.results = all->results;
+    return &all->api;
 }
 
-struct call *
-call_new(enum call_verb verb, uint64_t conn, struct slice queue, uint8_t entries)
+struct api_request *
+api_request_new(enum api_operation verb,
+                uint64_t conn,
+                struct slice queue,
+                uint8_t entries)
 {
-    assert(queue.size <= CALL_NAME_BYTES);
-    assert(entries <= CALL_ENTRIES);
-    struct call *call =
-        verb == CALL_RECEIVE
-            ? mem_try_calloc(1, sizeof *call)
-            : point_to_lists(mem_try_calloc(1, sizeof(struct call_with_lists)));
-    if (call == NULL)
+    assert(queue.size <= API_NAME_BYTES);
+    assert(entries <= API_ENTRIES);
+    struct api_request *api_request =
+        verb == API_RECEIVE
+            ? mem_try_calloc(1, sizeof *api_request)
+            : point_to_lists(mem_try_calloc(1, sizeof(struct api_with_lists)));
+    if (api_request == NULL)
         return NULL;
-    call->parcel.kind = PARCEL_CALL;
-    call->parcel.conn = conn;
-    call->verb = verb;
-    call->entries = entries;
-    call->queue_size = (uint8_t)queue.size;
+    api_request->rpc.kind = RPC_API_REQUEST;
+    api_request->rpc.conn = conn;
+    api_request->operation = verb;
+    api_request->entries = entries;
+    api_request->queue_size = (uint8_t)queue.size;
     if (queue.size > 0)
-        memcpy(call->queue, queue.data, queue.size);
-    if (verb != CALL_SEND)
-        return call;
-    call->send = mem_try_calloc(entries, sizeof *call->send);
-    if (call->send != NULL)
-        return call;
-    mem_free(call);
+        memcpy(api_request->queue, queue.data, queue.size);
+    if (verb != API_SEND)
+        return api_request;
+    api_request->send = mem_try_calloc(entries, sizeof *api_request->send);
+    if (api_request->send != NULL)
+        return api_request;
+    mem_free(api_request);
     return NULL;
 }
 
-struct call *
-call_new_release(const struct parcel *reply)
+struct api_request *
+api_new_release(const struct rpc_msg *reply)
 {
-    if (reply->kind != PARCEL_CALL)
+    if (reply->kind != RPC_API_REQUEST)
         return NULL;
-    const struct call *receive = CONTAINER_OF(reply, const struct call, parcel);
-    if (receive->verb != CALL_RECEIVE || receive->message_count == 0 ||
+    const struct api_request *receive =
+        CONTAINER_OF(reply, const struct api_request, rpc);
+    if (receive->operation != API_RECEIVE || receive->message_count == 0 ||
         receive->messages[0].handle.lease == 0) /* browsed messages have no leases */
         return NULL;
-    struct call *release = call_new(CALL_EXTEND, reply->conn,
-                                    slice_of(receive->queue, receive->queue_size),
-                                    (uint8_t)receive->message_count);
+    struct api_request *release = api_request_new(
+        API_EXTEND, reply->conn, slice_of(receive->queue, receive->queue_size),
+        (uint8_t)receive->message_count);
     if (release == NULL)
         return NULL;
-    release->flags = CALL_UNDELIVERED;
+    release->flags = API_UNDELIVERED;
     for (uint32_t i = 0; i < receive->message_count; i++)
         release->handles[i] = receive->messages[i].handle;
     return release;
 }
 
 bool
-call_is_release(const struct parcel *parcel)
+api_is_release(const struct rpc_msg *rpc)
 {
-    if (parcel->kind != PARCEL_CALL)
+    if (rpc->kind != RPC_API_REQUEST)
         return false;
-    const struct call *call = CONTAINER_OF(parcel, const struct call, parcel);
-    return call->verb == CALL_EXTEND && (call->flags & CALL_UNDELIVERED) != 0;
+    const struct api_request *api_request =
+        CONTAINER_OF(rpc, const struct api_request, rpc);
+    return api_request->operation == API_EXTEND &&
+           (api_request->flags & API_UNDELIVERED) != 0;
 }
 
 void
-call_set_actor(struct call *call, const struct access_key *key, enum actor_via via)
+api_request_set_actor(struct api_request *api_request,
+                      const struct access_key *key,
+                      enum actor_via via)
 {
-    if (call != NULL && call->verb >= CALL_QUEUE_CREATE)
-        actor_set(&call->actor, ACTOR_KEY, via, slice_of(key->id, key->id_size));
+    if (api_request != NULL && api_request->operation >= API_QUEUE_CREATE)
+        actor_set(&api_request->actor, ACTOR_KEY, via, slice_of(key->id, key->id_size));
 }
 
-struct call *
-call_copy(const struct call *from)
+struct api_request *
+api_request_copy(const struct api_request *from)
 {
-    struct call *call =
+    struct api_request *api_request =
         from->results == NULL
             ? mem_copy(from, sizeof *from)
-            : point_to_lists(mem_copy(from, sizeof(struct call_with_lists)));
+            : point_to_lists(mem_copy(from, sizeof(struct api_with_lists)));
     if (from->viewer != NULL)
-        call->viewer = mem_copy(from->viewer, sizeof *from->viewer);
+        api_request->viewer = mem_copy(from->viewer, sizeof *from->viewer);
     if (from->send != NULL)
-        call->send = mem_copy(from->send, from->entries * sizeof *from->send);
-    for (unsigned i = 0; call->send != NULL && i < call->entries; i++)
-        (void)blob_get(call->send[i].publish.body);
-    return call;
+        api_request->send = mem_copy(from->send, from->entries * sizeof *from->send);
+    for (unsigned i = 0; api_request->send != NULL && i < api_request->entries; i++)
+        (void)blob_get(api_request->send[i].publish.body);
+    return api_request;
 }
 
 void
-call_clear_answer(struct call *call)
+api_request_clear_reply(struct api_request *api_request)
 {
-    for (uint32_t i = 0; call->messages != NULL && i < call->message_count; i++)
-        blob_put(call->messages[i].body);
-    mem_free(call->messages);
-    mem_free(call->info);
-    mem_free(call->runs);
-    bytes_fini(&call->names);
-    call->messages = NULL;
-    call->info = NULL;
-    call->runs = NULL;
-    call->message_count = call->run_count = 0;
+    for (uint32_t i = 0;
+         api_request->messages != NULL && i < api_request->message_count; i++)
+        blob_put(api_request->messages[i].body);
+    mem_free(api_request->messages);
+    mem_free(api_request->info);
+    mem_free(api_request->tasks);
+    bytes_fini(&api_request->names);
+    api_request->messages = NULL;
+    api_request->info = NULL;
+    api_request->tasks = NULL;
+    api_request->message_count = api_request->task_count = 0;
 }
 
 void
-call_fini(struct call *call)
+api_request_fini(struct api_request *api_request)
 {
-    for (unsigned i = 0; call->send != NULL && i < call->entries; i++)
-        blob_put(call->send[i].publish.body);
-    mem_free(call->send);
-    mem_free_secret(call->viewer);
-    call_clear_answer(call);
+    for (unsigned i = 0; api_request->send != NULL && i < api_request->entries; i++)
+        blob_put(api_request->send[i].publish.body);
+    mem_free(api_request->send);
+    mem_free_secret(api_request->viewer);
+    api_request_clear_reply(api_request);
 }
 
 size_t
-call_received_bytes(const struct call *call)
+api_request_received_bytes(const struct api_request *api_request)
 {
     size_t size = 0;
-    for (uint32_t i = 0; i < call->message_count; i++)
-        size += call->messages[i].body->size;
+    for (uint32_t i = 0; i < api_request->message_count; i++)
+        size += api_request->messages[i].body->size;
     return size;
 }

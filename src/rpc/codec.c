@@ -6,14 +6,14 @@
 #include <string.h>
 
 uint64_t
-code_number(struct codec *c, uint64_t value, uint64_t most)
+code_number(struct codec *c, uint64_t value, uint64_t max)
 {
     if (!codec_reads(c)) {
         bytes_put_varint(c->out, value);
         return value;
     }
     value = read_varint(&c->in);
-    if (value > most)
+    if (value > max)
         c->in.bad = true;
     return c->in.bad ? 0 : value;
 }
@@ -107,7 +107,7 @@ code_message_fields(struct codec *c, struct message_fields *f)
     CODE(c, f->type);
     CODE(c, f->durability);
     CODE(c, f->envelope_size);
-#define X(number, name, least, most) CODE(c, f->name);
+#define X(number, name, min, max) CODE(c, f->name);
     LATE_FIELDS(X)
 #undef X
 }

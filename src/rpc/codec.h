@@ -46,7 +46,7 @@ codec_reads(const struct codec *c)
 }
 
 /* Gives the value that was written or read. */
-uint64_t code_number(struct codec *c, uint64_t value, uint64_t most);
+uint64_t code_number(struct codec *c, uint64_t value, uint64_t max);
 void code_bytes(struct codec *c, void *data, size_t size_bytes);
 /* A C string in an array of so many bytes. */
 void code_string(struct codec *c, char *text, size_t capacity);
@@ -59,8 +59,8 @@ void code_word(struct codec *c, const char **word);
 void *code_array(struct codec *c, void *array, size_t count, size_t element_bytes);
 void code_message_fields(struct codec *c, struct message_fields *f);
 
-#define CODE_UP_TO(c, field, most)                                                     \
-    ((field) = (__typeof__(field))code_number(c, (uint64_t)(field), most))
+#define CODE_UP_TO(c, field, max)                                                      \
+    ((field) = (__typeof__(field))code_number(c, (uint64_t)(field), max))
 /* An unsigned number or a bool. */
 #define CODE(c, field) CODE_UP_TO(c, field, (__typeof__(field))UINT64_MAX)
 #define CODE_ID(c, id) code_bytes(c, (id).b, UUID_SIZE)

@@ -59,7 +59,7 @@ code_login(struct codec *c, struct login_fields *l)
     code_actor(c, &l->link.actor);
     CODE(c, l->link.is_topic);
     CODE(c, l->link.may_create);
-    CODE(c, l->link.is_taking);
+    CODE(c, l->link.is_presettled);
     code_verdict(c, &l->link.verdict);
     CODE(c, l->queue);
     code_bytes(c, l->source, sizeof l->source);
@@ -90,7 +90,7 @@ code_settle(struct codec *c, struct settle_fields *s)
 static void
 code_bulk(struct codec *c, struct admin_bulk *b)
 {
-    CODE_UP_TO(c, b->place, BULK_DLQ);
+    CODE_UP_TO(c, b->scope, BULK_DLQ);
     CODE(c, b->is_one);
     CODE(c, b->is_dry);
     CODE(c, b->has_after);
@@ -103,7 +103,7 @@ code_bulk(struct codec *c, struct admin_bulk *b)
 static void
 code_query(struct codec *c, struct event_query *q)
 {
-    CODE_UP_TO(c, q->list, EVENTS_NOTICES);
+    CODE_UP_TO(c, q->list, EVENTS_NOTIFICATIONS);
     CODE(c, q->count);
     CODE(c, q->after);
     CODE(c, q->from_ms);
@@ -149,31 +149,31 @@ code_capacity(struct codec *c, struct request *r)
 static void
 code_request(struct codec *c, struct request *r)
 {
-    enum parcel_kind kind = r->parcel.kind;
+    enum rpc_kind kind = r->rpc.kind;
     CODE(c, r->back);
     CODE(c, r->ends);
-    if (CODE_UP_TO(c, r->code, FAILURE_END - 1) != 0 || kind == PARCEL_ADMIN) {
+    if (CODE_UP_TO(c, r->code, FAILURE_END - 1) != 0 || kind == RPC_ADMIN) {
         CODE(c, r->reply.number); /* the parser says more of its code in these two */
         CODE_UP_TO(c, r->reply.setting, SETTING_COUNT);
     }
     if (codec_reads(c) && r->code != 0 && r->code < FAILURE_FIRST)
         c->in.bad = true;
-    if (kind == PARCEL_LOGIN)
+    if (kind == RPC_LOGIN)
         code_login(c, r->login);
-    else if (kind == PARCEL_PUBLISH)
+    else if (kind == RPC_PUBLISH)
         code_publish(c, &r->publish);
-    else if (kind == PARCEL_SETTLE)
+    else if (kind == RPC_SETTLE)
         code_settle(c, &r->settle);
-    else if (kind == PARCEL_ADMIN)
+    else if (kind == RPC_ADMIN)
         code_admin(c, r->admin);
-    else if (kind == PARCEL_CAPACITY)
+    else if (kind == RPC_CAPACITY)
         code_capacity(c, r);
 }
 
 /* --- Calls --- */
 
 static void
-code_send(struct codec *c, struct call_send *s)
+code_send(struct codec *c, struct api_send *s)
 {
     code_publish(c, &s->publish);
     CODE(c, s->attributes_size);
@@ -194,53 +194,55 @@ code_viewer(struct codec *c, struct access_key *key)
     for (unsigned i = 0; i < key->rule_count; i++) {
         CODE_TEXT(c, key->rules[i].pattern, key->rules[i].pattern_size);
         CODE(c, key->rules[i].is_prefix);
-        CODE(c, key->rules[i].rights);
+        CODE(c, key->rules[i].permissions);
     }
 }
 
 static void
-code_about_queues(struct codec *c, struct call *call)
+code_about_queues(struct codec *c, struct api_request *api_request)
 {
-    code_actor(c, &call->actor);
-    CODE(c, call->has_dead_letters_to);
-    CODE_UP_TO(c, call->setting_count, SETTING_COUNT - 1); /* the broker may add one */
-    for (unsigned i = 0; i < call->setting_count; i++) {
-        CODE_UP_TO(c, call->settings[i].id, SETTING_COUNT - 1);
-        CODE(c, call->settings[i].is_default);
-        CODE(c, call->settings[i].value);
+    code_actor(c, &api_request->actor);
+    CODE(c, api_request->has_dead_letter_queue);
+    CODE_UP_TO(c, api_request->setting_count,
+               SETTING_COUNT - 1); /* the broker may add one */
+    for (unsigned i = 0; i < api_request->setting_count; i++) {
+        CODE_UP_TO(c, api_request->settings[i].id, SETTING_COUNT - 1);
+        CODE(c, api_request->settings[i].is_default);
+        CODE(c, api_request->settings[i].value);
     }
-    CODE_TEXT(c, call->target, call->target_size);
-    CODE_TEXT(c, call->prefix, call->prefix_size);
-    CODE_TEXT(c, call->after, call->after_size);
-    CODE(c, call->count);
-    if (CODE_ARRAY(c, call->viewer, 1))
-        code_viewer(c, call->viewer);
-    CODE(c, call->rate);
-    CODE_ID(c, call->run);
+    CODE_TEXT(c, api_request->target, api_request->target_size);
+    CODE_TEXT(c, api_request->prefix, api_request->prefix_size);
+    CODE_TEXT(c, api_request->after, api_request->after_size);
+    CODE(c, api_request->count);
+    if (CODE_ARRAY(c, api_request->viewer, 1))
+        code_viewer(c, api_request->viewer);
+    CODE(c, api_request->rate);
+    CODE_ID(c, api_request->task);
 }
 
 /* After its verb and its count of entries. */
 static void
-code_call(struct codec *c, struct call *call)
+code_api(struct codec *c, struct api_request *api_request)
 {
-    CODE(c, call->flags);
-    CODE_TEXT(c, call->queue, call->queue_size);
-    code_verdict(c, &call->verdict);
-    if (call->verb >= CALL_QUEUE_CREATE) {
-        code_about_queues(c, call);
-    } else if (call->verb == CALL_RECEIVE || call->verb == CALL_PEEK) {
-        CODE(c, call->has_wait);
-        CODE(c, call->has_lease);
-        CODE(c, call->wait_secs);
-        CODE(c, call->lease_secs);
-    } else if (call->verb == CALL_SEND) {
-        for (unsigned i = 0; i < call->entries; i++)
-            code_send(c, &call->send[i]);
+    CODE(c, api_request->flags);
+    CODE_TEXT(c, api_request->queue, api_request->queue_size);
+    code_verdict(c, &api_request->verdict);
+    if (api_request->operation >= API_QUEUE_CREATE) {
+        code_about_queues(c, api_request);
+    } else if (api_request->operation == API_RECEIVE ||
+               api_request->operation == API_PEEK) {
+        CODE(c, api_request->has_wait);
+        CODE(c, api_request->has_lease);
+        CODE(c, api_request->wait_secs);
+        CODE(c, api_request->lease_secs);
+    } else if (api_request->operation == API_SEND) {
+        for (unsigned i = 0; i < api_request->entries; i++)
+            code_send(c, &api_request->send[i]);
     } else {
-        for (unsigned i = 0; i < call->entries; i++) {
-            CODE_ID(c, call->handles[i].id);
-            CODE(c, call->handles[i].lease);
-            CODE(c, call->handle_secs[i]);
+        for (unsigned i = 0; i < api_request->entries; i++) {
+            CODE_ID(c, api_request->handles[i].id);
+            CODE(c, api_request->handles[i].lease);
+            CODE(c, api_request->handle_secs[i]);
         }
     }
 }
@@ -249,14 +251,14 @@ code_call(struct codec *c, struct call *call)
 
 /* After its count of messages. */
 static void
-code_attach(struct codec *c, struct attach *a)
+code_attach(struct codec *c, struct reattach *a)
 {
-    struct standing *s = &a->standing;
-    code_ticket(c, &s->ticket);
+    struct reattach_state *s = &a->state;
+    code_login_token(c, &s->login_token);
     CODE_UP_TO(c, s->role, ROLE_COUNT - 1);
     CODE_UP_TO(c, s->type, QUEUE_COPY);
     CODE(c, s->is_link);
-    CODE(c, s->is_taking);
+    CODE(c, s->is_presettled);
     CODE(c, s->is_listening);
     CODE(c, s->push_secs);
     CODE(c, s->last_event);
@@ -283,74 +285,77 @@ code_signal(struct codec *c, struct signal *signal)
 
 /* --- Any of them. What decides the size of the parcel comes first --- */
 
-static struct parcel *
-code_new_call(struct codec *c, struct call *call)
+static struct rpc_msg *
+code_new_api(struct codec *c, struct api_request *api_request)
 {
-    uint64_t verb = code_number(c, call == NULL ? 0 : call->verb, CALL_MOVE_CANCEL);
-    uint64_t entries = code_number(c, call == NULL ? 0 : call->entries, CALL_ENTRIES);
-    if (call == NULL)
-        call = call_new((enum call_verb)verb, 0, slice_of(NULL, 0), (uint8_t)entries);
-    if (call == NULL)
+    uint64_t verb = code_number(c, api_request == NULL ? 0 : api_request->operation,
+                                API_MOVE_CANCEL);
+    uint64_t entries =
+        code_number(c, api_request == NULL ? 0 : api_request->entries, API_ENTRIES);
+    if (api_request == NULL)
+        api_request = api_request_new((enum api_operation)verb, 0, slice_of(NULL, 0),
+                                      (uint8_t)entries);
+    if (api_request == NULL)
         return NULL;
-    code_call(c, call);
-    return &call->parcel;
+    code_api(c, api_request);
+    return &api_request->rpc;
 }
 
-static struct parcel *
-code_new_attach(struct codec *c, struct attach *a)
+static struct rpc_msg *
+code_new_attach(struct codec *c, struct reattach *a)
 {
-    uint64_t count = code_number(c, a == NULL ? 0 : a->sent_count, ATTACH_SENT_MOST);
+    uint64_t count = code_number(c, a == NULL ? 0 : a->sent_count, REATTACH_SENT_MAX);
     if (a == NULL)
         a = mem_calloc(1, sizeof *a + count * sizeof *a->sent);
     a->sent_count = (uint32_t)count;
     code_attach(c, a);
-    return &a->parcel;
+    return &a->rpc;
 }
 
 /* parcel: NULL when reading. */
-static struct parcel *
-code_up(struct codec *c, enum parcel_kind kind, struct parcel *parcel)
+static struct rpc_msg *
+code_up(struct codec *c, enum rpc_kind kind, struct rpc_msg *rpc)
 {
-    if (kind == PARCEL_CALL)
-        return code_new_call(c, (struct call *)(void *)parcel);
-    if (kind == PARCEL_ATTACH)
-        return code_new_attach(c, (struct attach *)(void *)parcel);
-    if (kind == PARCEL_CLOSED || kind == PARCEL_PROGRESS) {
-        if (parcel == NULL)
-            parcel = mem_calloc(1, sizeof(struct signal));
-        code_signal(c, (struct signal *)(void *)parcel);
-        return parcel;
+    if (kind == RPC_API_REQUEST)
+        return code_new_api(c, (struct api_request *)(void *)rpc);
+    if (kind == RPC_REATTACH)
+        return code_new_attach(c, (struct reattach *)(void *)rpc);
+    if (kind == RPC_CLOSED || kind == RPC_PROGRESS) {
+        if (rpc == NULL)
+            rpc = mem_calloc(1, sizeof(struct signal));
+        code_signal(c, (struct signal *)(void *)rpc);
+        return rpc;
     }
-    if (kind > PARCEL_REFUSED)
+    if (kind > RPC_REFUSED)
         return NULL;
-    if (parcel == NULL)
-        parcel = (struct parcel *)(void *)request_new(kind, 0, slice_of(NULL, 0));
-    if (parcel != NULL)
-        code_request(c, (struct request *)(void *)parcel);
-    return parcel;
+    if (rpc == NULL)
+        rpc = (struct rpc_msg *)(void *)request_new(kind, 0, slice_of(NULL, 0));
+    if (rpc != NULL)
+        code_request(c, (struct request *)(void *)rpc);
+    return rpc;
 }
 
 void
-item_put_up(struct codec *c, struct parcel *parcel)
+encode_request(struct codec *c, struct rpc_msg *rpc)
 {
-    size_t begin = item_begin(c->out, (uint8_t)parcel->kind);
-    if (parcel_is_asked(parcel->kind))
-        code_parcel_number(c, parcel);
-    (void)code_up(c, parcel->kind, parcel);
-    item_end(c->out, begin);
+    size_t begin = encoded_begin(c->out, (uint8_t)rpc->kind);
+    if (rpc_is_request(rpc->kind))
+        code_rpc_seq(c, rpc);
+    (void)code_up(c, rpc->kind, rpc);
+    encoded_end(c->out, begin);
 }
 
-struct parcel *
-item_get_up(const struct item *item)
+struct rpc_msg *
+decode_request(const struct encoded_msg *item)
 {
     struct codec c = {.in = reader_of(item->fields)};
-    uint32_t number = parcel_is_asked(item->kind) ? read_u32(&c.in) : 0;
-    struct parcel *parcel = code_up(&c, item->kind, NULL);
-    if (parcel == NULL)
+    uint32_t number = rpc_is_request(item->kind) ? read_u32(&c.in) : 0;
+    struct rpc_msg *rpc = code_up(&c, item->kind, NULL);
+    if (rpc == NULL)
         return NULL;
-    *parcel = (struct parcel){.conn = item->conn, .kind = item->kind, .number = number};
+    *rpc = (struct rpc_msg){.conn = item->conn, .kind = item->kind, .seq = number};
     if (reader_done(&c.in))
-        return parcel;
-    parcel_free(parcel);
+        return rpc;
+    rpc_free(rpc);
     return NULL;
 }

@@ -8,7 +8,7 @@
 
 /* The replies that there are millions of have short forms. */
 enum reply_form {
-    FORM_WHOLE,
+    FORM_COMPLETE,
     FORM_ID,      /* success, and an id */
     FORM_SETTLED, /* success, and the id of the request */
 };
@@ -20,13 +20,13 @@ enum body_form {
 };
 
 static void
-code_death(struct codec *c, struct death *death)
+code_death(struct codec *c, struct dead_letter_info *dead_letter)
 {
-    code_word(c, &death->reason);
-    if (death->reason == NULL)
+    code_word(c, &dead_letter->reason);
+    if (dead_letter->reason == NULL)
         return;
-    CODE(c, death->at_ms);
-    CODE(c, death->deliveries);
+    CODE(c, dead_letter->at_ms);
+    CODE(c, dead_letter->deliveries);
 }
 
 /* A replay brings a message again with its id, so a node that lags may have the earlier one. */
@@ -83,7 +83,7 @@ code_view(struct codec *c, const struct reply *reply, struct message_view *v)
     CODE(c, v->is_damaged);
     if (reply->shape == REPLY_MESSAGE) {
         code_body(c, BODY_ALONG, &v->id, &v->body, &v->fields);
-        code_death(c, &v->death);
+        code_death(c, &v->dead_letter);
         return;
     }
     code_message_fields(c, &v->fields);
@@ -102,15 +102,15 @@ code_numbers(struct codec *c, uint64_t *numbers, size_t count)
 }
 
 static void
-code_story(struct codec *c, struct message_story *s)
+code_history_report(struct codec *c, struct history_report *s)
 {
     CODE_ID(c, s->id);
-    code_word(c, &s->place);
+    code_word(c, &s->state);
     CODE(c, s->lease_until_ms);
     CODE(c, s->deliveries);
     CODE(c, s->dropped);
     CODE_TEXT(c, s->text, s->text_size);
-    CODE_UP_TO(c, s->count, STORY_MOST);
+    CODE_UP_TO(c, s->count, HISTORY_REPORT_MAX);
     for (uint32_t i = 0; i < s->count; i++) {
         CODE(c, s->events[i].at_ms);
         CODE(c, s->events[i].session);
@@ -138,10 +138,10 @@ code_reading(struct codec *c, struct reply *r, struct admin_fields *admin)
             CODE(c, r->history[i].has_ipv4);
         }
     }
-    if (CODE_ARRAY(c, r->config, SETTING_MANUAL_COUNT + 1))
-        code_numbers(c, r->config, SETTING_MANUAL_COUNT + 1);
-    if (CODE_ARRAY(c, r->story, 1))
-        code_story(c, r->story);
+    if (CODE_ARRAY(c, r->config, SETTING_BASE_COUNT + 1))
+        code_numbers(c, r->config, SETTING_BASE_COUNT + 1);
+    if (CODE_ARRAY(c, r->history_report, 1))
+        code_history_report(c, r->history_report);
     code_buffer(c, &admin->members);
     code_blob(c, &admin->remote.result);
     code_blob(c, &admin->remote.text);
@@ -153,12 +153,12 @@ static void
 code_reply(struct codec *c, struct request *request)
 {
     struct reply *r = &request->reply;
-    enum parcel_kind kind = request->parcel.kind;
-    enum reply_form form = FORM_WHOLE;
-    if (r->code == 0 && r->shape == REPLY_ID && kind != PARCEL_LOGIN)
-        form = kind == PARCEL_SETTLE ? FORM_SETTLED : FORM_ID;
-    if (CODE_UP_TO(c, form, kind == PARCEL_SETTLE ? FORM_SETTLED : FORM_ID) !=
-        FORM_WHOLE) {
+    enum rpc_kind kind = request->rpc.kind;
+    enum reply_form form = FORM_COMPLETE;
+    if (r->code == 0 && r->shape == REPLY_ID && kind != RPC_LOGIN)
+        form = kind == RPC_SETTLE ? FORM_SETTLED : FORM_ID;
+    if (CODE_UP_TO(c, form, kind == RPC_SETTLE ? FORM_SETTLED : FORM_ID) !=
+        FORM_COMPLETE) {
         r->shape = REPLY_ID;
         if (form == FORM_ID)
             CODE_ID(c, r->id);
@@ -173,113 +173,116 @@ code_reply(struct codec *c, struct request *request)
         CODE_ID(c, r->id);
     CODE(c, r->number);
     CODE_UP_TO(c, r->setting, SETTING_COUNT);
-    if (kind == PARCEL_LOGIN)
-        code_ticket(c, &request->login->ticket);
-    if (kind == PARCEL_ADMIN)
+    if (kind == RPC_LOGIN)
+        code_login_token(c, &request->login->login_token);
+    if (kind == RPC_ADMIN)
         code_reading(c, r, request->admin);
 }
 
 /* --- Answers to calls --- */
 
 static void
-code_received(struct codec *c, struct call_message *m)
+code_received(struct codec *c, struct api_message *m)
 {
     CODE_ID(c, m->handle.id);
     CODE(c, m->handle.lease);
     CODE(c, m->deliveries);
     CODE(c, m->first_ms);
     CODE(c, m->until_ms);
-    code_string(c, m->origin, sizeof m->origin);
-    code_death(c, &m->death);
+    code_string(c, m->source_queue, sizeof m->source_queue);
+    code_death(c, &m->dead_letter);
     m->sequence = uuid7_sequence(&m->handle.id);
     code_body(c, c->is_for_log ? BODY_NAMED : form_of(c, &m->fields), &m->handle.id,
               &m->body, &m->fields);
 }
 
 static void
-code_all_received(struct codec *c, struct call *call)
+code_all_received(struct codec *c, struct api_request *api_request)
 {
-    uint32_t count = (uint32_t)code_number(c, call->message_count, call->entries);
+    uint32_t count =
+        (uint32_t)code_number(c, api_request->message_count, api_request->entries);
     if (count > 0 && codec_reads(c))
-        call->messages = mem_calloc(count, sizeof *call->messages);
-    call->message_count = 0;
+        api_request->messages = mem_calloc(count, sizeof *api_request->messages);
+    api_request->message_count = 0;
     for (uint32_t i = 0; i < count; i++) {
-        struct call_message *m = &call->messages[call->message_count];
+        struct api_message *m = &api_request->messages[api_request->message_count];
         code_received(c, m);
         if (m->body != NULL)
-            call->message_count++;
+            api_request->message_count++;
         else
             memset(m, 0, sizeof *m);
     }
 }
 
 static void
-code_queue(struct codec *c, struct call_queue *q)
+code_queue(struct codec *c, struct api_queue *q)
 {
     code_numbers(c, q->settings, SETTING_COUNT);
-    code_string(c, q->dead_letters_to, sizeof q->dead_letters_to);
+    code_string(c, q->dead_letter_queue, sizeof q->dead_letter_queue);
     CODE(c, q->created_ms);
     CODE(c, q->changed_ms);
     CODE(c, q->waiting);
     CODE(c, q->delayed);
-    CODE(c, q->held);
+    CODE(c, q->in_flight);
     CODE(c, q->dead);
 }
 
 /* As much of it as a caller is shown. */
 static void
-code_run(struct codec *c, struct queue_run *run)
+code_task(struct codec *c, struct queue_task *task)
 {
-    CODE_ID(c, run->id);
-    CODE_UP_TO(c, run->kind, RUN_KINDS - 1);
-    CODE_UP_TO(c, run->state, RUN_FAILED);
-    CODE(c, run->failure);
-    CODE(c, run->rate);
-    CODE(c, run->started_ms);
-    CODE(c, run->ended_ms);
-    CODE(c, run->moved);
-    CODE(c, run->total);
-    CODE(c, run->before_ms);
-    CODE(c, run->target);
-    code_string(c, run->target_name, sizeof run->target_name);
+    CODE_ID(c, task->id);
+    CODE_UP_TO(c, task->kind, TASK_KINDS - 1);
+    CODE_UP_TO(c, task->state, TASK_FAILED);
+    CODE(c, task->failure);
+    CODE(c, task->rate);
+    CODE(c, task->started_ms);
+    CODE(c, task->ended_ms);
+    CODE(c, task->moved);
+    CODE(c, task->total);
+    CODE(c, task->before_ms);
+    CODE(c, task->target);
+    code_string(c, task->target_name, sizeof task->target_name);
 }
 
 static void
-code_result(struct codec *c, const struct call *call, struct call_result *r)
+code_result(struct codec *c,
+            const struct api_request *api_request,
+            struct api_result *r)
 {
     CODE_UP_TO(c, r->code, FAILURE_END - 1);
     CODE(c, r->until_ms);
     CODE(c, r->lease);
-    if (call->verb != CALL_SEND)
+    if (api_request->operation != API_SEND)
         return;
     CODE_ID(c, r->id);
     CODE(c, r->sequence);
 }
 
 static void
-code_answer(struct codec *c, struct call *call)
+code_answer(struct codec *c, struct api_request *api_request)
 {
-    CODE_UP_TO(c, call->code, FAILURE_END - 1);
-    if (call->verb == CALL_RECEIVE || call->verb == CALL_PEEK) {
-        CODE(c, call->flags);
-        code_all_received(c, call);
+    CODE_UP_TO(c, api_request->code, FAILURE_END - 1);
+    if (api_request->operation == API_RECEIVE || api_request->operation == API_PEEK) {
+        CODE(c, api_request->flags);
+        code_all_received(c, api_request);
         return;
     }
-    if (call->verb < CALL_QUEUE_CREATE) {
-        for (unsigned i = 0; i < call->entries; i++)
-            code_result(c, call, &call->results[i]);
+    if (api_request->operation < API_QUEUE_CREATE) {
+        for (unsigned i = 0; i < api_request->entries; i++)
+            code_result(c, api_request, &api_request->results[i]);
         return;
     }
-    CODE(c, call->is_new);
-    CODE(c, call->has_more);
-    code_buffer(c, &call->names);
-    if (CODE_ARRAY(c, call->info, 1))
-        code_queue(c, call->info);
-    CODE(c, call->run_count);
-    if (!CODE_ARRAY(c, call->runs, call->run_count))
-        call->run_count = 0;
-    for (uint32_t i = 0; i < call->run_count; i++)
-        code_run(c, &call->runs[i]);
+    CODE(c, api_request->is_new);
+    CODE(c, api_request->has_more);
+    code_buffer(c, &api_request->names);
+    if (CODE_ARRAY(c, api_request->info, 1))
+        code_queue(c, api_request->info);
+    CODE(c, api_request->task_count);
+    if (!CODE_ARRAY(c, api_request->tasks, api_request->task_count))
+        api_request->task_count = 0;
+    for (uint32_t i = 0; i < api_request->task_count; i++)
+        code_task(c, &api_request->tasks[i]);
 }
 
 /* --- What was not asked for --- */
@@ -287,18 +290,18 @@ code_answer(struct codec *c, struct call *call)
 static void
 code_delivery(struct codec *c, struct delivery *d)
 {
-    enum body_form form = d->has_id && (c->is_for_log || !d->is_taken)
+    enum body_form form = d->has_id && (c->is_for_log || !d->is_presettled)
                               ? form_of(c, &d->fields)
                               : BODY_ALONG;
     if (form == BODY_ALONG && d->body == c->last_body)
         form = BODY_AS_BEFORE;
     if (CODE(c, d->has_id))
         CODE_ID(c, d->id);
-    if (CODE(c, d->is_taken))
-        code_parcel_number(c, &d->parcel);
+    if (CODE(c, d->is_presettled))
+        code_rpc_seq(c, &d->rpc);
     CODE(c, d->deliveries);
-    if (d->has_death)
-        code_death(c, &((struct dead_delivery *)(void *)d)->death);
+    if (d->has_dead_letter)
+        code_death(c, &((struct dead_delivery *)(void *)d)->dead_letter);
     code_body(c, form, &d->id, &d->body, &d->fields);
     if (d->body == NULL)
         return;
@@ -320,91 +323,90 @@ code_push(struct codec *c, struct push *push)
 }
 
 static void
-code_down(struct codec *c, struct parcel *parcel)
+code_down(struct codec *c, struct rpc_msg *rpc)
 {
-    void *whole = parcel;
-    if (parcel_is_asked(parcel->kind))
-        code_parcel_number(c, parcel);
-    if (parcel->kind <= PARCEL_REFUSED) {
-        code_reply(c, whole);
-    } else if (parcel->kind == PARCEL_CALL) {
-        code_answer(c, whole);
-    } else if (parcel->kind == PARCEL_DELIVERY) {
-        code_delivery(c, whole);
-    } else if (parcel->kind == PARCEL_PUSH) {
-        code_push(c, whole);
-    } else if (parcel->kind == PARCEL_DRAINED) {
-        CODE(c, ((struct drained *)whole)->drain);
-    } else if (parcel->kind == PARCEL_NOTICE) {
-        struct notice *notice = whole;
+    void *complete = rpc;
+    if (rpc_is_request(rpc->kind))
+        code_rpc_seq(c, rpc);
+    if (rpc->kind <= RPC_REFUSED) {
+        code_reply(c, complete);
+    } else if (rpc->kind == RPC_API_REQUEST) {
+        code_answer(c, complete);
+    } else if (rpc->kind == RPC_DELIVERY) {
+        code_delivery(c, complete);
+    } else if (rpc->kind == RPC_PUSH) {
+        code_push(c, complete);
+    } else if (rpc->kind == RPC_DRAINED) {
+        CODE(c, ((struct drained *)complete)->drain);
+    } else if (rpc->kind == RPC_REVOCATION) {
+        struct revocation *notice = complete;
         CODE_ID(c, notice->id);
         CODE(c, notice->is_moved);
     }
 }
 
 void
-item_put_down(struct codec *c, struct parcel *parcel)
+encode_response(struct codec *c, struct rpc_msg *rpc)
 {
-    size_t begin = item_begin(c->out, (uint8_t)parcel->kind);
-    if (parcel->kind == PARCEL_DELIVERY) /* it decides the parcel's size */
-        CODE(c, ((struct delivery *)(void *)parcel)->has_death);
-    code_down(c, parcel);
-    item_end(c->out, begin);
+    size_t begin = encoded_begin(c->out, (uint8_t)rpc->kind);
+    if (rpc->kind == RPC_DELIVERY) /* it decides the parcel's size */
+        CODE(c, ((struct delivery *)(void *)rpc)->has_dead_letter);
+    code_down(c, rpc);
+    encoded_end(c->out, begin);
 }
 
 static enum status
-read_down(struct codec *c, struct parcel *parcel)
+read_down(struct codec *c, struct rpc_msg *rpc)
 {
     c->lacks_body = false;
-    code_down(c, parcel);
+    code_down(c, rpc);
     if (!reader_done(&c->in))
         return ST_INVALID;
     return c->lacks_body ? ST_AGAIN : ST_OK;
 }
 
 enum status
-item_get_answer(struct codec *c, const struct item *item, struct parcel *asked)
+decode_reply(struct codec *c, const struct encoded_msg *item, struct rpc_msg *asked)
 {
     if (item->kind != asked->kind)
         return ST_INVALID;
-    parcel_clear_answer(asked);
+    rpc_clear_reply(asked);
     c->in = reader_of(item->fields);
     return read_down(c, asked);
 }
 
 /* 0: the leader sends no such thing unasked. */
 static size_t
-size_of_news(enum parcel_kind kind, bool has_death)
+size_of_news(enum rpc_kind kind, bool has_dead_letter)
 {
-    if (kind == PARCEL_DELIVERY)
-        return has_death ? sizeof(struct dead_delivery) : sizeof(struct delivery);
-    if (kind == PARCEL_PUSH)
+    if (kind == RPC_DELIVERY)
+        return has_dead_letter ? sizeof(struct dead_delivery) : sizeof(struct delivery);
+    if (kind == RPC_PUSH)
         return sizeof(struct push);
-    if (kind == PARCEL_NOTICE)
-        return sizeof(struct notice);
-    if (kind == PARCEL_DRAINED)
+    if (kind == RPC_REVOCATION)
+        return sizeof(struct revocation);
+    if (kind == RPC_DRAINED)
         return sizeof(struct drained);
-    bool is_bare =
-        kind == PARCEL_PROBE || kind == PARCEL_CLOSE || kind == PARCEL_CLOSED;
+    bool is_bare = kind == RPC_PROBE || kind == RPC_CLOSE || kind == RPC_CLOSED;
     return is_bare ? sizeof(struct signal) : 0;
 }
 
 enum status
-item_get_news(struct codec *c, const struct item *item, struct parcel **ret_parcel)
+decode_push(struct codec *c, const struct encoded_msg *item, struct rpc_msg **ret_rpc)
 {
     c->in = reader_of(item->fields);
-    bool has_death = item->kind == PARCEL_DELIVERY && code_number(c, 0, 1) != 0;
-    size_t size = size_of_news(item->kind, has_death);
+    bool has_dead_letter = item->kind == RPC_DELIVERY && code_number(c, 0, 1) != 0;
+    size_t size = size_of_news(item->kind, has_dead_letter);
     if (size == 0)
         return ST_INVALID;
-    struct parcel *parcel = memset(mem_alloc(size), 0, size);
-    *parcel = (struct parcel){.conn = item->conn, .kind = item->kind};
-    if (has_death)
-        ((struct delivery *)(void *)parcel)->has_death = true;
-    enum status st = read_down(c, parcel);
+    struct rpc_msg *rpc = memset(mem_alloc(size), 0, size);
+    *rpc = (struct rpc_msg){.conn = item->conn, .kind = item->kind};
+    if (has_dead_letter)
+        ((struct delivery *)(void *)rpc)->has_dead_letter = true;
+    enum status st = read_down(c, rpc);
     if (st == ST_OK)
-        *ret_parcel = parcel;
+        *ret_rpc = rpc;
     else
-        parcel_free(parcel);
+        rpc_free(rpc);
     return st;
 }

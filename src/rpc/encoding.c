@@ -3,85 +3,85 @@
 
 #include <string.h>
 
-#define LONG             128
-#define LONG_HEAD_BYTES  5
-#define SHORT_HEAD_BYTES 2
+#define LONG               128
+#define LONG_HEADER_BYTES  5
+#define SHORT_HEADER_BYTES 2
 
 size_t
-item_begin(struct bytes *out, uint8_t kind)
+encoded_begin(struct bytes *out, uint8_t kind)
 {
-    *bytes_extend(out, LONG_HEAD_BYTES) = kind;
-    return out->size - LONG_HEAD_BYTES;
+    *bytes_extend(out, LONG_HEADER_BYTES) = kind;
+    return out->size - LONG_HEADER_BYTES;
 }
 
 void
-item_end(struct bytes *out, size_t begin)
+encoded_end(struct bytes *out, size_t begin)
 {
-    uint8_t *head = out->data + begin;
-    size_t size = out->size - begin - LONG_HEAD_BYTES;
+    uint8_t *header = out->data + begin;
+    size_t size = out->size - begin - LONG_HEADER_BYTES;
     if (size > UINT8_MAX) {
-        head[0] |= LONG;
-        put_u32(head + 1, (uint32_t)size);
+        header[0] |= LONG;
+        put_u32(header + 1, (uint32_t)size);
         return;
     }
-    head[1] = (uint8_t)size;
-    memmove(head + SHORT_HEAD_BYTES, head + LONG_HEAD_BYTES, size);
-    out->size -= LONG_HEAD_BYTES - SHORT_HEAD_BYTES;
+    header[1] = (uint8_t)size;
+    memmove(header + SHORT_HEADER_BYTES, header + LONG_HEADER_BYTES, size);
+    out->size -= LONG_HEADER_BYTES - SHORT_HEADER_BYTES;
 }
 
 void
-item_put_client(struct bytes *out, uint64_t *last_conn, uint64_t conn)
+encode_client(struct bytes *out, uint64_t *last_conn, uint64_t conn)
 {
     if (*last_conn == conn)
         return;
     *last_conn = conn;
-    size_t begin = item_begin(out, ITEM_CLIENT);
+    size_t begin = encoded_begin(out, ENCODED_CLIENT);
     bytes_put_varint(out, conn);
-    item_end(out, begin);
+    encoded_end(out, begin);
 }
 
 bool
-item_next(struct item_reader *r, struct item *ret_item)
+encoded_next(struct encoded_reader *r, struct encoded_msg *ret_item)
 {
     while (!r->in.bad && reader_left(&r->in) > 0) {
         uint8_t kind = read_u8(&r->in);
         struct slice fields =
             read_slice(&r->in, (kind & LONG) != 0 ? read_u32(&r->in) : read_u8(&r->in));
         kind &= LONG - 1;
-        if (kind == ITEM_CLIENT) {
+        if (kind == ENCODED_CLIENT) {
             struct reader number = reader_of(fields);
             r->conn = read_varint(&number);
             r->in.bad |= !reader_done(&number);
             continue;
         }
-        r->in.bad |= kind > PARCEL_ATTACH || r->conn == ITEM_NO_CLIENT;
+        r->in.bad |= kind > RPC_REATTACH || r->conn == ENCODED_NO_CLIENT;
         if (r->in.bad)
             break;
-        *ret_item = (struct item){(enum parcel_kind)kind, r->conn, fields};
+        *ret_item = (struct encoded_msg){(enum rpc_kind)kind, r->conn, fields};
         return true;
     }
     return false;
 }
 
 uint32_t
-item_number(const struct item *item)
+encoded_seq(const struct encoded_msg *item)
 {
     struct reader r = reader_of(item->fields);
     return read_u32(&r);
 }
 
 void
-code_parcel_number(struct codec *c, struct parcel *parcel)
+code_rpc_seq(struct codec *c, struct rpc_msg *rpc)
 {
     if (codec_reads(c))
-        parcel->number = read_u32(&c->in);
+        rpc->seq = read_u32(&c->in);
     else
-        bytes_put_u32(c->out, parcel->number);
+        bytes_put_u32(c->out, rpc->seq);
 }
 
 void
-code_ticket(struct codec *c, struct ticket *ticket)
+code_login_token(struct codec *c, struct login_token *login_token)
 {
-    CODE(c, ticket->queue);
-    CODE(c, ticket->login_mark);
+    CODE(c, login_token->queue);
+    CODE(c, login_token->login_fingerprint);
 }

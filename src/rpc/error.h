@@ -104,7 +104,7 @@ enum failure_kind {
     X(FAILURE_READ_ONLY, 415, REQUEST, "Read only parameter specified.")               \
     X(FAILURE_NO_SETTING, 416, ABSENT,                                                 \
       "No valid parameter with write permission specified.")                           \
-    X(FAILURE_PLACE, 417, REQUEST, "Invalid place. Must be waiting, all or dlq.")      \
+    X(FAILURE_STATE, 417, REQUEST, "Invalid place. Must be waiting, all or dlq.")      \
     X(FAILURE_FILTER, 418, REQUEST,                                                    \
       "Invalid filter (reason, publisherkey, older or dryrun).")                       \
     X(FAILURE_DAMAGED, 420, CONFLICT,                                                  \
@@ -112,7 +112,7 @@ enum failure_kind {
     /* The queue's own trouble */                                                      \
     X(FAILURE_INTERNAL, 500, SERVER, "Internal error.")                                \
     X(FAILURE_NO_MEMORY, 501, SERVER, "Out of memory.")                                \
-    X(FAILURE_NO_ROOM, 502, SERVER,                                                    \
+    X(FAILURE_NO_DISK_SPACE, 502, SERVER,                                                    \
       "No room on the disks of the nodes. Send it again when their operator has "      \
       "made some.")                                                                    \
     X(FAILURE_LOGINS, 503, SERVER,                                                     \
@@ -137,8 +137,8 @@ enum failure_kind {
       "The message is longer than the queue's max-message-bytes.")                     \
     X(FAILURE_LEASES, 606, CONFLICT,                                                   \
       "As many messages of the queue are under a lease as may be.")                    \
-    X(FAILURE_NO_RUN, 607, ABSENT, "There is no such run, or it has ended.")           \
-    X(FAILURE_RUNS, 608, CONFLICT, "A run from this queue is under way already.")      \
+    X(FAILURE_NO_TASK, 607, ABSENT, "There is no such run, or it has ended.")           \
+    X(FAILURE_TASK_RUNNING, 608, CONFLICT, "A run from this queue is under way already.")      \
     X(FAILURE_GONE, 609, ABSENT, "The queue has no such message.")                     \
     X(FAILURE_NO_DEDUP, 610, REQUEST,                                                  \
       "The message needs a dedupid: the queue makes none of bodies.")                  \
@@ -146,7 +146,7 @@ enum failure_kind {
       "The queue was purged less than a minute ago.")                                  \
     X(FAILURE_NO_SOURCE, 612, CONFLICT, "No queue's dead letters come here.")          \
     /* Why a run has failed */                                                         \
-    X(FAILURE_NO_ORIGIN, 613, ABSENT,                                                  \
+    X(FAILURE_NO_SOURCE_QUEUE, 613, ABSENT,                                                  \
       "Some messages stayed: they are no dead letters, or their queue is gone.")       \
     X(FAILURE_TARGET_FULL, 614, CONFLICT,                                              \
       "The queue that messages should go to was full for five minutes.")              \
@@ -154,7 +154,7 @@ enum failure_kind {
       "Cannot send: the request needs more than 7.5 MiB in the log. Send fewer or "    \
       "smaller messages per request.")                                                 \
     /* Links */                                                                        \
-    X(FAILURE_TASKS, 620, FULL, "The queue has as many clients as max-tasks allows.")  \
+    X(FAILURE_MAX_TASKS, 620, FULL, "The queue has as many clients as max-tasks allows.")  \
     X(FAILURE_NAME, 621, REQUEST,                                                      \
       "The name of a queue is 1 to 120 of A-Z a-z 0-9 - _ and the period.")           \
     /* Topics */                                                                       \
@@ -186,14 +186,14 @@ enum failure_kind {
     X(FAILURE_LISTENERS, 651, FULL, "Too many connections listen for notices.")        \
     X(FAILURE_TOPIC_ADDRESS, 655, ABSENT,                                              \
       "This is a topic: send to topics/NAME, receive from one of its subscriptions.")  \
-    X(FAILURE_DLQ_RIGHT, 656, LOGIN,                                                   \
+    X(FAILURE_DLQ_PERMISSION, 656, LOGIN,                                                   \
       "The access key lacks the right. The dead letters of a subscription are "        \
       "read with inspect, and taken with manage.")                                     \
     /* Commands of two words, and access keys of administrators */                     \
     X(FAILURE_DENIED, 660, LOGIN, "The login does not have the right to do this.")     \
     X(FAILURE_ARGUMENT, 661, REQUEST, "A field of the command is missing or wrong.")   \
     X(FAILURE_NOT_NOW, 662, CONFLICT, "Not possible as things are.")                   \
-    X(FAILURE_BY_RUN, 663, REQUEST,                                                    \
+    X(FAILURE_NEEDS_TASK, 663, REQUEST,                                                    \
       "The dead letters of a subscription are redriven by the command dlq redrive.")
 /* clang-format on */
 

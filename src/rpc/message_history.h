@@ -5,9 +5,9 @@
 #include "base/limits.h"
 #include "base/uuid.h"
 
-#define STORY_MOST 18 /* a whole trail, when it came, and who has it */
+#define HISTORY_REPORT_MAX 18 /* a whole trail, when it came, and who has it */
 
-struct story_event {
+struct history_report_event {
     uint64_t at_ms;   /* 0: not known */
     uint64_t session; /* number, or 0 */
     const char *name; /* received, held, returned, dead, redriven */
@@ -15,22 +15,22 @@ struct story_event {
 };
 
 /* How a message of a topic came to be a dead letter. */
-struct death {
+struct dead_letter_info {
     const char *reason; /* static: attempts, nack or moved. NULL: it is none */
     uint64_t at_ms;
     uint32_t deliveries; /* until then */
 };
 
-struct message_story {
+struct history_report {
     struct uuid id;
-    const char *place;       /* waiting, delayed, held, dead */
+    const char *state;       /* waiting, delayed, held, dead */
     uint64_t lease_until_ms; /* 0: it is under no lease */
     uint32_t deliveries;
     uint32_t dropped; /* events between the first ones and the last ones */
     uint32_t text_size;
     uint8_t text[LIMIT_REASON_BYTES]; /* the last reason that a holder gave */
     uint32_t count;
-    struct story_event events[STORY_MOST]; /* oldest first */
+    struct history_report_event events[HISTORY_REPORT_MAX]; /* oldest first */
 };
 
 #endif

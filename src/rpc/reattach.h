@@ -2,21 +2,21 @@
  *
  * Its socket stays where it is. The node that has the socket has followed what the client
  * was told, and says here where it stands. There is no reply: a client that the leader
- * cannot take back is sent PARCEL_CLOSE. */
+ * cannot take back is sent RPC_CLOSE. */
 #ifndef HF_RPC_REATTACH_H
 #define HF_RPC_REATTACH_H
 
 #include "rpc/rpc.h"
 
-#define ATTACH_SENT_MOST (2 * LIMIT_CAPACITY)
+#define REATTACH_SENT_MAX (2 * LIMIT_CAPACITY)
 
 /* What only a leader knows of a client, and loses with its term. */
-struct standing {
-    struct ticket ticket;
+struct reattach_state {
+    struct login_token login_token;
     enum login_role role;
     enum queue_type type;
     bool is_link;
-    bool is_taking;
+    bool is_presettled;
     bool is_listening;   /* to notices */
     uint32_t push_secs;  /* of live statistics; 0: none */
     uint64_t last_event; /* is_listening: the last one that it has */
@@ -35,11 +35,11 @@ struct sent_message {
     uint64_t number; /* the how manyth delivery it was, from 1 */
 };
 
-struct attach {
-    struct parcel parcel; /* kind PARCEL_ATTACH */
-    struct standing standing;
+struct reattach {
+    struct rpc_msg rpc; /* kind RPC_REATTACH */
+    struct reattach_state state;
     struct access_login key; /* with which an administrator has logged in, or empty */
-    uint32_t sent_count;     /* at most ATTACH_SENT_MOST */
+    uint32_t sent_count;     /* at most REATTACH_SENT_MAX */
     struct sent_message sent[];
 };
 

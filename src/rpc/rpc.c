@@ -14,25 +14,25 @@
 #include <string.h>
 
 struct request *
-request_new(enum parcel_kind kind, uint64_t conn, struct slice context)
+request_new(enum rpc_kind kind, uint64_t conn, struct slice context)
 {
-    assert(kind <= PARCEL_REFUSED);
+    assert(kind <= RPC_REFUSED);
     assert(context.size <= UINT16_MAX);
     struct request *r = mem_try_calloc(1, sizeof *r + context.size);
     if (r == NULL)
         return NULL;
-    r->parcel.conn = conn;
-    r->parcel.kind = kind;
+    r->rpc.conn = conn;
+    r->rpc.kind = kind;
     r->context_size = (uint16_t)context.size;
     if (context.size > 0)
         memcpy(r->context, context.data, context.size);
-    if (kind == PARCEL_LOGIN)
+    if (kind == RPC_LOGIN)
         r->login = mem_try_calloc(1, sizeof *r->login);
-    if (kind == PARCEL_ADMIN)
+    if (kind == RPC_ADMIN)
         r->admin = mem_try_calloc(1, sizeof *r->admin);
-    bool is_whole = (kind != PARCEL_LOGIN || r->login != NULL) &&
-                    (kind != PARCEL_ADMIN || r->admin != NULL);
-    if (is_whole)
+    bool is_complete = (kind != RPC_LOGIN || r->login != NULL) &&
+                       (kind != RPC_ADMIN || r->admin != NULL);
+    if (is_complete)
         return r;
     mem_free(r);
     return NULL;
@@ -49,7 +49,7 @@ publish_set_parts(struct publish_fields *publish, const struct publish_parts *pa
 {
     assert(parts->key.size <= LIMIT_KEY_BYTES && parts->dedup.size <= DEDUP_BYTES);
     size_t size = parts->body.size + parts->key.size + parts->attributes.size;
-    bool has_bad_labels = !labels_are_good(&parts->labels);
+    bool has_bad_labels = !labels_are_valid(&parts->labels);
     struct labels labels =
         has_bad_labels ? (struct labels){.kind.size = 0} : parts->labels;
     struct blob *body =
@@ -99,26 +99,26 @@ share(struct blob *blob)
         (void)blob_get(blob);
 }
 
-struct parcel *
-parcel_copy(const struct parcel *asked)
+struct rpc_msg *
+rpc_copy(const struct rpc_msg *asked)
 {
-    if (asked->kind == PARCEL_CALL)
-        return &call_copy((const struct call *)(const void *)asked)->parcel;
+    if (asked->kind == RPC_API_REQUEST)
+        return &api_request_copy((const struct api_request *)(const void *)asked)->rpc;
     const struct request *from = (const struct request *)(const void *)asked;
     struct request *r = mem_copy(from, sizeof *from + from->context_size);
-    if (asked->kind == PARCEL_LOGIN) {
+    if (asked->kind == RPC_LOGIN) {
         r->login = mem_copy(from->login, sizeof *r->login);
         share(r->login->publish.body);
-    } else if (asked->kind == PARCEL_ADMIN) {
+    } else if (asked->kind == RPC_ADMIN) {
         r->admin = mem_copy(from->admin, sizeof *r->admin);
         share(r->admin->publish.body);
         share(r->admin->remote.request);
-    } else if (asked->kind == PARCEL_PUBLISH) {
+    } else if (asked->kind == RPC_PUBLISH) {
         share(r->publish.body);
-    } else if (asked->kind == PARCEL_SETTLE) {
+    } else if (asked->kind == RPC_SETTLE) {
         share(r->settle.reason);
     }
-    return &r->parcel;
+    return &r->rpc;
 }
 
 /* Only administrators are told what needs memory. */
@@ -133,9 +133,9 @@ clear_reply(struct request *r)
     mem_free(reply->rows);
     mem_free(reply->history);
     mem_free(reply->config);
-    mem_free(reply->story);
+    mem_free(reply->history_report);
     *reply = (struct reply){.code = 0};
-    if (r->parcel.kind != PARCEL_ADMIN || r->admin == NULL)
+    if (r->rpc.kind != RPC_ADMIN || r->admin == NULL)
         return;
     bytes_fini(&r->admin->members);
     blob_put_secret(r->admin->remote.result);
@@ -144,95 +144,95 @@ clear_reply(struct request *r)
 }
 
 void
-parcel_clear_answer(struct parcel *asked)
+rpc_clear_reply(struct rpc_msg *asked)
 {
-    if (asked->kind == PARCEL_CALL)
-        call_clear_answer((struct call *)(void *)asked);
-    else if (asked->kind == PARCEL_ADMIN)
+    if (asked->kind == RPC_API_REQUEST)
+        api_request_clear_reply((struct api_request *)(void *)asked);
+    else if (asked->kind == RPC_ADMIN)
         clear_reply((struct request *)(void *)asked);
 }
 
 static void
 free_request(struct request *r)
 {
-    if (r->parcel.kind == PARCEL_ADMIN || r->reply.shape > REPLY_LOGOUT)
+    if (r->rpc.kind == RPC_ADMIN || r->reply.shape > REPLY_LOGOUT)
         clear_reply(r);
-    if (r->parcel.kind == PARCEL_LOGIN && r->login != NULL) {
+    if (r->rpc.kind == RPC_LOGIN && r->login != NULL) {
         blob_put(r->login->publish.body);
         mem_free_secret(r->login);
-    } else if (r->parcel.kind == PARCEL_ADMIN && r->admin != NULL) {
+    } else if (r->rpc.kind == RPC_ADMIN && r->admin != NULL) {
         blob_put(r->admin->publish.body);
         blob_put(r->admin->remote.request);
         mem_free(r->admin->remote.caller);
         mem_free(r->admin);
-    } else if (r->parcel.kind == PARCEL_PUBLISH) {
+    } else if (r->rpc.kind == RPC_PUBLISH) {
         blob_put(r->publish.body);
-    } else if (r->parcel.kind == PARCEL_SETTLE) {
+    } else if (r->rpc.kind == RPC_SETTLE) {
         blob_put(r->settle.reason);
     }
     mem_free(r);
 }
 
 void
-parcel_free(struct parcel *parcel)
+rpc_free(struct rpc_msg *rpc)
 {
-    if (parcel == NULL)
+    if (rpc == NULL)
         return;
-    switch (parcel->kind) {
-    case PARCEL_LOGIN:
-    case PARCEL_PUBLISH:
-    case PARCEL_SETTLE:
-    case PARCEL_CAPACITY:
-    case PARCEL_LOGOUT:
-    case PARCEL_ADMIN:
-    case PARCEL_REFUSED:
-        free_request((struct request *)(void *)parcel);
+    switch (rpc->kind) {
+    case RPC_LOGIN:
+    case RPC_PUBLISH:
+    case RPC_SETTLE:
+    case RPC_CAPACITY:
+    case RPC_LOGOUT:
+    case RPC_ADMIN:
+    case RPC_REFUSED:
+        free_request((struct request *)(void *)rpc);
         break;
-    case PARCEL_CALL:
-        call_fini((struct call *)(void *)parcel);
-        mem_free(parcel);
+    case RPC_API_REQUEST:
+        api_request_fini((struct api_request *)(void *)rpc);
+        mem_free(rpc);
         break;
-    case PARCEL_INQUIRY:
-        bytes_fini(&((struct inquiry *)(void *)parcel)->text);
-        bytes_fini(&((struct inquiry *)(void *)parcel)->answer);
-        mem_free_secret(parcel);
+    case RPC_ADMIN_REQUEST:
+        bytes_fini(&((struct admin_request *)(void *)rpc)->text);
+        bytes_fini(&((struct admin_request *)(void *)rpc)->reply);
+        mem_free_secret(rpc);
         break;
-    case PARCEL_ATTACH:
-        mem_free_secret(parcel);
+    case RPC_REATTACH:
+        mem_free_secret(rpc);
         break;
-    case PARCEL_DELIVERY:
-        blob_put(((struct delivery *)(void *)parcel)->body);
-        mem_free(parcel);
+    case RPC_DELIVERY:
+        blob_put(((struct delivery *)(void *)rpc)->body);
+        mem_free(rpc);
         break;
-    case PARCEL_PUSH:
-        bytes_fini(&((struct push *)(void *)parcel)->event);
-        mem_free(parcel);
+    case RPC_PUSH:
+        bytes_fini(&((struct push *)(void *)rpc)->event);
+        mem_free(rpc);
         break;
-    case PARCEL_CLOSED:
-    case PARCEL_PROGRESS:
-    case PARCEL_NOTICE:
-    case PARCEL_DRAINED:
-    case PARCEL_PROBE:
-    case PARCEL_CLOSE:
-        mem_free(parcel);
+    case RPC_CLOSED:
+    case RPC_PROGRESS:
+    case RPC_REVOCATION:
+    case RPC_DRAINED:
+    case RPC_PROBE:
+    case RPC_CLOSE:
+        mem_free(rpc);
         break;
     }
 }
 
 void
-parcel_chain_free(struct mail_chain *chain)
+rpc_list_free(struct mail_list *chain)
 {
     struct mail *mail = chain->first;
     while (mail != NULL) {
         struct mail *next = mail->next;
-        parcel_free((struct parcel *)(void *)mail);
+        rpc_free((struct rpc_msg *)(void *)mail);
         mail = next;
     }
-    *chain = (struct mail_chain){NULL, NULL};
+    *chain = (struct mail_list){NULL, NULL};
 }
 
 void
-parcel_chain_move(struct mail_chain *to, struct mail_chain *more)
+rpc_list_move(struct mail_list *to, struct mail_list *more)
 {
     if (more->first == NULL)
         return;
@@ -241,5 +241,5 @@ parcel_chain_move(struct mail_chain *to, struct mail_chain *more)
     else
         to->last->next = more->first;
     to->last = more->last;
-    *more = (struct mail_chain){NULL, NULL};
+    *more = (struct mail_list){NULL, NULL};
 }

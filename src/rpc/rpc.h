@@ -4,7 +4,7 @@
  * Network thread to core: struct request (one for each client request, answered exactly
  * once) and struct signal. Core to network thread: the same struct request, now with
  * its reply filled in, and deliveries, notices, pushes and closes. Whoever takes a
- * parcel out of a mailbox owns it and frees it with parcel_free().
+ * parcel out of a mailbox owns it and frees it with rpc_free().
  *
  * A client is named by a number that its node never uses twice, and at the leader also by
  * its origin. The numbers of the kinds are on the wire and in the log (rpc/encoding.h). */
@@ -21,73 +21,73 @@
 #include "rpc/error.h"
 #include "rpc/message_history.h"
 
-enum parcel_kind {
+enum rpc_kind {
     /* network thread to core, and back as its reply: struct request */
-    PARCEL_LOGIN,
-    PARCEL_PUBLISH,
-    PARCEL_SETTLE,   /* ack and nack */
-    PARCEL_CAPACITY, /* of a link: its credit */
-    PARCEL_LOGOUT,
-    PARCEL_ADMIN,
-    PARCEL_REFUSED, /* a request that is nothing of these: code says why */
+    RPC_LOGIN,
+    RPC_PUBLISH,
+    RPC_SETTLE,   /* ack and nack */
+    RPC_CAPACITY, /* of a link: its credit */
+    RPC_LOGOUT,
+    RPC_ADMIN,
+    RPC_REFUSED, /* a request that is nothing of these: code says why */
     /* the same way, but of who is not logged in: struct call (rpc/api_request.h) */
-    PARCEL_CALL,
-    PARCEL_INQUIRY, /* the same, of the admin port: struct inquiry (rpc/admin_request.h) */
+    RPC_API_REQUEST,
+    RPC_ADMIN_REQUEST, /* the same, of the admin port: struct admin_request (rpc/admin_request.h) */
     /* network thread to core: struct signal */
-    PARCEL_CLOSED,   /* the connection has ended; only for those that sent a LOGIN, or a
+    RPC_CLOSED,   /* the connection has ended; only for those that sent a LOGIN, or a
                       * CALL that is not answered */
-    PARCEL_PROGRESS, /* bytes were taken by the connection's socket */
+    RPC_PROGRESS, /* bytes were taken by the connection's socket */
     /* core to network thread */
-    PARCEL_DELIVERY, /* struct delivery: a message for a subscriber */
-    PARCEL_NOTICE,   /* struct notice: an administrator took a held message */
-    PARCEL_PUSH,     /* struct push: live statistics, or a notice of broker/events.h */
-    PARCEL_DRAINED,  /* struct drained: a link was given all that there is */
-    PARCEL_PROBE,    /* struct parcel alone: a client that does not answer is closed */
-    PARCEL_CLOSE,    /* struct parcel alone: close without a word and without a code */
+    RPC_DELIVERY,   /* struct delivery: a message for a subscriber */
+    RPC_REVOCATION, /* struct revocation: an administrator took a held message */
+    RPC_PUSH,       /* struct push: live statistics, or a notice of broker/events.h */
+    RPC_DRAINED,    /* struct drained: a link was given all that there is */
+    RPC_PROBE,      /* struct rpc_msg alone: a client that does not answer is closed */
+    RPC_CLOSE,      /* struct rpc_msg alone: close without a word and without a code */
     /* a node's gateway to the leader */
-    PARCEL_ATTACH, /* struct attach (rpc/reattach.h) */
+    RPC_REATTACH, /* struct attach (rpc/reattach.h) */
 };
 
 /* A request or a call: it is answered exactly once. */
 static inline bool
-parcel_is_asked(enum parcel_kind kind)
+rpc_is_request(enum rpc_kind kind)
 {
-    return kind <= PARCEL_CALL;
+    return kind <= RPC_API_REQUEST;
 }
 
-struct parcel {
+struct rpc_msg {
     struct mail mail;          /* first: a mail is a parcel */
     struct list_node in_queue; /* owner's use while it waits (broker) */
     uint64_t conn;             /* the client's number */
-    enum parcel_kind kind : 8;
+    enum rpc_kind kind : 8;
     uint16_t origin; /* at the leader: by which gateway it came (broker/gateways.h) */
     /* Of what is asked: its gateway counts them. Of a delivery that is taken: the how
      * manyth of its client it is. */
-    uint32_t number;
+    uint32_t seq;
 };
 
-/* A client's number: below PARCEL_CLIENT_SHIFT that of its connection, above it which
+/* A client's number: below RPC_CLIENT_SHIFT that of its connection, above it which
  * of the connection's clients it is, with 0 for the first and mostly only one. Bit 63
  * is set in the numbers of operators' commands. */
-#define PARCEL_CLIENT_SHIFT 44
-#define PARCEL_CLIENTS      (UINT32_C(1) << 19) /* on one connection */
+#define RPC_CLIENT_SHIFT 44
+#define RPC_CLIENTS      (UINT32_C(1) << 19) /* on one connection */
 
 static inline uint64_t
-parcel_connection(uint64_t number)
+rpc_connection(uint64_t number)
 {
-    return number & ((UINT64_C(1) << PARCEL_CLIENT_SHIFT) - 1);
+    return number & ((UINT64_C(1) << RPC_CLIENT_SHIFT) - 1);
 }
 
 static inline uint32_t
-parcel_client(uint64_t number)
+rpc_client(uint64_t number)
 {
-    return (uint32_t)(number >> PARCEL_CLIENT_SHIFT) & (PARCEL_CLIENTS - 1);
+    return (uint32_t)(number >> RPC_CLIENT_SHIFT) & (RPC_CLIENTS - 1);
 }
 
 static inline uint64_t
-parcel_number(uint64_t connection, uint32_t client)
+rpc_client_id(uint64_t connection, uint32_t client)
 {
-    return connection | (uint64_t)client << PARCEL_CLIENT_SHIFT;
+    return connection | (uint64_t)client << RPC_CLIENT_SHIFT;
 }
 
 enum queue_type {
@@ -193,11 +193,11 @@ enum admin_command {
     ADMIN_PURGE,
     ADMIN_HISTORY,
     ADMIN_AUDIT,
-    ADMIN_NOTICES,
+    ADMIN_NOTIFICATIONS,
     ADMIN_REMOTE, /* of two words: one of holdfastctl's (admin/json_request.h) */
 };
 
-enum bulk_place {
+enum bulk_scope {
     BULK_WAITING,
     BULK_ALL, /* held ones too */
     BULK_DLQ,
@@ -205,7 +205,7 @@ enum bulk_place {
 
 /* Which messages a redrive or purge is about. */
 struct admin_bulk {
-    enum bulk_place place;
+    enum bulk_scope scope;
     bool is_one; /* redrive: the message id, and nothing else here */
     bool is_dry;
     bool has_after;
@@ -262,17 +262,17 @@ struct link_fields {
     uint8_t name_size; /* 0: this is no link */
     char name[LIMIT_QUEUE_NAME_BYTES];
     struct actor actor;
-    bool is_topic;   /* the client takes it for one */
-    bool may_create; /* the queue, if it is not there */
-    bool is_taking;  /* a subscriber's messages are gone when they are given */
+    bool is_topic;      /* the client takes it for one */
+    bool may_create;    /* the queue, if it is not there */
+    bool is_presettled; /* a subscriber's messages are gone when they are given */
     struct access_verdict verdict;
 };
 
 /* What a client that has logged in is known by when it is attached to the next leader. */
-struct ticket {
+struct login_token {
     uint32_t queue;
     uint64_t
-        login_mark; /* of its queue's password; 0: it is a link, or has an access key */
+        login_fingerprint; /* of its queue's password; 0: it is a link, or has an access key */
 };
 
 struct login_fields {
@@ -291,8 +291,8 @@ struct login_fields {
     bool has_session_id; /* session is a UUID; without it: FAILURE_SESSION */
     struct uuid session;
     bool replay;
-    struct publish_fields publish; /* publish in the login: body not NULL */
-    struct ticket ticket;          /* of the reply */
+    struct publish_fields publish;  /* publish in the login: body not NULL */
+    struct login_token login_token; /* of the reply */
 };
 
 enum reply_shape {
@@ -309,8 +309,8 @@ enum reply_shape {
     REPLY_USAGE,       /* the same of getusage */
     REPLY_BULK,        /* {"status":"Success.","count":N,"more":..,"last":..} */
     REPLY_RESULT,      /* {"status":"Success.","result":{..}} */
-    REPLY_STORY,       /* {"status":"Success.","id":..,..,"csv":"rows"} */
-    REPLY_MEMBERS,     /* {"status":"Success.",..} with JSON that the broker wrote */
+    REPLY_MESSAGE_HISTORY, /* {"status":"Success.","id":..,..,"csv":"rows"} */
+    REPLY_MEMBERS, /* {"status":"Success.",..} with JSON that the broker wrote */
 };
 
 /* One message as administrators see it. In REPLY_MESSAGE body is a reference. */
@@ -322,10 +322,10 @@ struct message_view {
     const char *dead_reason; /* of dead letters in lists; static */
     struct blob *dead_text;  /* what their last holder said; a reference, or NULL */
     uint64_t dead_ms;
-    struct death death; /* REPLY_MESSAGE */
+    struct dead_letter_info dead_letter; /* REPLY_MESSAGE */
 };
 
-struct history_view {
+struct stats_row_view {
     uint64_t at_secs;
     uint64_t columns[9];
     uint8_t has_ipv4;
@@ -345,9 +345,9 @@ struct reply {
     uint64_t live[STATS_COLUMNS];
     uint32_t row_count; /* of rows or history: malloc'ed, freed with the request */
     struct message_view *rows; /* REPLY_LIST; REPLY_MESSAGE: one */
-    struct history_view *history;
-    uint64_t *config; /* SETTING_MANUAL_COUNT values and the memory used; malloc'ed */
-    struct message_story *story; /* REPLY_STORY; malloc'ed */
+    struct stats_row_view *history;
+    uint64_t *config; /* SETTING_BASE_COUNT values and the memory used; malloc'ed */
+    struct history_report *history_report; /* REPLY_MESSAGE_HISTORY; malloc'ed */
     /* REPLY_BULK: number of them, and after id there may be others; REPLY_LIST: the
      * same when it is detailed. */
     bool has_more;
@@ -357,7 +357,7 @@ struct reply {
 /* A client's request and, on the way back, its reply. One allocation with its context
  * after it. */
 struct request {
-    struct parcel parcel;
+    struct rpc_msg rpc;
     /* What was found wrong already (the lowest code), 0 = nothing. The broker may know
      * a lower one. */
     uint16_t code;
@@ -383,16 +383,16 @@ struct request {
 /* A request with room for its context; NULL when out of memory. All zero but the
  * context. kind LOGIN and ADMIN get their fields allocated, zeroed. */
 struct request *
-request_new(enum parcel_kind kind, uint64_t conn, struct slice context) MUST_USE;
+request_new(enum rpc_kind kind, uint64_t conn, struct slice context) MUST_USE;
 
 static inline bool
 request_is_remote(const struct request *r)
 {
-    return r->parcel.kind == PARCEL_ADMIN && r->admin->command == ADMIN_REMOTE;
+    return r->rpc.kind == RPC_ADMIN && r->admin->command == ADMIN_REMOTE;
 }
 
 struct signal {
-    struct parcel parcel;
+    struct rpc_msg rpc;
     /* CLOSED, PROGRESS: deliveries whose whole frame was handed to TLS so far, and the
      * sum of their charge_bytes (see struct delivery). Replies and other frames do not
      * count. */
@@ -403,12 +403,12 @@ struct signal {
 #define DELIVERY_EXTRA_BYTES 128
 
 struct delivery {
-    struct parcel parcel;
+    struct rpc_msg rpc;
     struct uuid id;
-    bool has_id;       /* false: a copy queue's message */
-    bool has_death;    /* it begins a struct dead_delivery */
-    bool is_taken;     /* its queue does not have it any more */
-    struct blob *body; /* a reference; as in struct message */
+    bool has_id;          /* false: a copy queue's message */
+    bool has_dead_letter; /* it begins a struct dead_delivery */
+    bool is_presettled;   /* its queue does not have it any more */
+    struct blob *body;    /* a reference; as in struct message */
     struct message_fields fields;
     uint32_t deliveries; /* with this one; 0: the client is not told */
     /* What the account of unsent bytes is charged: the blob's size + DELIVERY_EXTRA_BYTES. The network
@@ -427,43 +427,43 @@ delivery_foreign_bytes(const struct delivery *d)
  * bytes would cost every delivery more. */
 struct dead_delivery {
     struct delivery delivery;
-    struct death death;
+    struct dead_letter_info dead_letter;
 };
 
-static inline const struct death *
-delivery_death(const struct delivery *d)
+static inline const struct dead_letter_info *
+delivery_dead_letter(const struct delivery *d)
 {
-    static const struct death none;
-    return d->has_death ? &((const struct dead_delivery *)d)->death : &none;
+    static const struct dead_letter_info none;
+    return d->has_dead_letter ? &((const struct dead_delivery *)d)->dead_letter : &none;
 }
 
-struct notice {
-    struct parcel parcel;
+struct revocation {
+    struct rpc_msg rpc;
     struct uuid id;
     bool is_moved; /* movedtodlq, else deleted */
 };
 
 struct drained {
-    struct parcel parcel;
+    struct rpc_msg rpc;
     uint64_t drain; /* of struct credit_fields */
 };
 
 struct push {
-    struct parcel parcel;
+    struct rpc_msg rpc;
     uint64_t live[STATS_COLUMNS];
     struct bytes event; /* not empty: a notice as a JSON object, instead */
     uint64_t event_number;
 };
 
 /* Another request or call that asks the same, and shares its bodies. It has no answer yet. */
-struct parcel *parcel_copy(const struct parcel *asked) MUST_USE;
+struct rpc_msg *rpc_copy(const struct rpc_msg *asked) MUST_USE;
 /* Frees what its answer owns, so that it can be given another. */
-void parcel_clear_answer(struct parcel *asked);
+void rpc_clear_reply(struct rpc_msg *asked);
 /* Frees any parcel with all it owns; wipes passwords. NULL is fine. Any thread. */
-void parcel_free(struct parcel *parcel);
+void rpc_free(struct rpc_msg *rpc);
 /* Frees all parcels of a chain, and leaves it empty. */
-void parcel_chain_free(struct mail_chain *chain);
+void rpc_list_free(struct mail_list *chain);
 /* Puts more after to, and leaves more empty. O(1). */
-void parcel_chain_move(struct mail_chain *to, struct mail_chain *more);
+void rpc_list_move(struct mail_list *to, struct mail_list *more);
 
 #endif

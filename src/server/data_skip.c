@@ -22,7 +22,7 @@ struct skip {
     struct disk_entries *entries;
     struct log_trial trial;
     const char *outcome; /* for --json; NULL if the command failed or was refused */
-    char quarantine[DISK_ASIDE_NAME_BYTES];
+    char quarantine[DISK_QUARANTINE_NAME_BYTES];
 };
 
 static bool
@@ -80,14 +80,14 @@ rejoin(struct skip *s)
                   "Its log and snapshots will be quarantined, and it will get all "
                   "data from the other nodes. A majority of the nodes must keep "
                   "their data.\n");
-    if (!data_is_confirmed(s->options->is_sure))
+    if (!data_is_confirmed(s->options->is_confirmed))
         return EXIT_USAGE;
     disk_entries_close(s->entries); /* The quarantine takes the lock itself. */
     s->entries = NULL;
     (void)snprintf(reason, sizeof reason,
                    "data skip-record: the snapshot includes entry %" PRIu64,
                    s->options->index);
-    enum status st = disk_set_aside(&s->disk, reason, s->quarantine, &error);
+    enum status st = disk_quarantine(&s->disk, reason, s->quarantine, &error);
     if (st != ST_OK)
         return data_fail(st, &error);
     (void)fprintf(stderr, "The log and the snapshots were moved to %s/%s.\n",
@@ -135,7 +135,7 @@ replace_entries(struct skip *s)
                   "you start any of them.\n",
                   (int)text.size, (const char *)text.data);
     bytes_fini(&text);
-    if (!data_is_confirmed(s->options->is_sure))
+    if (!data_is_confirmed(s->options->is_confirmed))
         return EXIT_USAGE;
     (void)snprintf(reason, sizeof reason,
                    "data skip-record: the original segments, before records were "

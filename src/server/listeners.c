@@ -25,13 +25,14 @@ random_cb(void *context)
 }
 
 static struct http_options
-pull_options(struct node *n, bool has_tls)
+sqs_options(struct node *n, bool has_tls)
 {
     const char *origin = n->config->sqs_cors_origin;
-    static const struct http_door *const doors[] = {&http_door_smq, &http_door_sqs};
+    static const struct http_handler *const listeners[] = {&http_handler_smq,
+                                                           &http_handler_sqs};
     return (struct http_options){
-        .doors = doors,
-        .door_count = sizeof doors / sizeof doors[0],
+        .handlers = listeners,
+        .handler_count = sizeof listeners / sizeof listeners[0],
         .cors_origin = origin[0] == '\0' ? NULL : origin,
         .has_tls = has_tls,
         .wall_ms_cb = wall_ms_cb,
@@ -42,17 +43,19 @@ pull_options(struct node *n, bool has_tls)
 }
 
 static void
-add(struct doors *d, struct net_door door, const struct config_listen *listen)
+add(struct listeners *d,
+    struct net_listener listener,
+    const struct config_listen *listen)
 {
     if (listen->count == 0)
         return;
-    door.listen_addresses = (const char *const *)listen->addresses;
-    door.listen_count = listen->count;
-    d->items[d->count++] = door;
+    listener.listen_addresses = (const char *const *)listen->addresses;
+    listener.listen_count = listen->count;
+    d->items[d->count++] = listener;
 }
 
 static void
-add_amqp(struct doors *d, struct node *n)
+add_amqp(struct listeners *d, struct node *n)
 {
     const struct config *c = n->config;
     d->amqp = (struct amqp_options){
@@ -64,44 +67,44 @@ add_amqp(struct doors *d, struct node *n)
     };
     d->amqp_login = d->amqp;
     d->amqp_login.needs_login = true;
-    struct net_door door = {.name = "amqp",
-                            .protocol = amqp_protocol(),
-                            .options = &d->amqp,
-                            .is_plain = true,
-                            .asks_certificate = true};
-    add(d, door, &c->amqp_anonymous_listen);
-    door.name = "amqp-login";
-    door.options = &d->amqp_login;
-    add(d, door, &c->amqp_listen);
-    door.name = "amqp-tls";
-    door.is_plain = false;
-    add(d, door, &c->amqp_tls_listen);
+    struct net_listener listener = {.name = "amqp",
+                                    .protocol = amqp_protocol(),
+                                    .options = &d->amqp,
+                                    .is_plain = true,
+                                    .asks_certificate = true};
+    add(d, listener, &c->amqp_anonymous_listen);
+    listener.name = "amqp-login";
+    listener.options = &d->amqp_login;
+    add(d, listener, &c->amqp_listen);
+    listener.name = "amqp-tls";
+    listener.is_plain = false;
+    add(d, listener, &c->amqp_tls_listen);
 }
 
 static void
-add_admin(struct doors *d, struct node *n)
+add_admin(struct listeners *d, struct node *n)
 {
-    d->admin_door = admin_door();
+    d->admin_handler = admin_http_handler();
     d->admin = (struct http_options){
-        .doors = &d->admin_door,
-        .door_count = 1,
+        .handlers = &d->admin_handler,
+        .handler_count = 1,
         .has_tls = true,
         .wall_ms_cb = wall_ms_cb,
         .random_cb = random_cb,
         .keys_cb = keyring_get,
         .context = &n->keyring,
-        .put_cb = desk_put,
-        .put_context = n->desk,
+        .put_cb = http_dispatcher_post,
+        .put_context = n->http_dispatcher,
     };
-    const struct net_door door = {.name = "admin",
-                                  .protocol = http_protocol(),
-                                  .options = &d->admin,
-                                  .is_local = true};
-    add(d, door, &n->config->admin_listen);
+    const struct net_listener listener = {.name = "admin",
+                                          .protocol = http_protocol(),
+                                          .options = &d->admin,
+                                          .is_local = true};
+    add(d, listener, &n->config->admin_listen);
 }
 
 void
-doors_init(struct doors *d, struct node *n)
+listeners_init(struct listeners *d, struct node *n)
 {
     const struct config *c = n->config;
     d->count = 0;
@@ -111,20 +114,20 @@ doors_init(struct doors *d, struct node *n)
         .allowed_origins = c->allowed_origins,
         .names = {.instance_type = c->instance_type, .region = c->region},
     };
-    d->pull = pull_options(n, false);
-    d->pull_tls = pull_options(n, true);
-    const struct net_door websocket = {.name = "websocket",
-                                       .protocol = websocket_protocol(),
-                                       .options = &d->websocket};
-    const struct net_door pull = {.name = "pull",
-                                  .protocol = http_protocol(),
-                                  .options = &d->pull,
-                                  .is_plain = true};
-    const struct net_door pull_tls = {
-        .name = "pull-tls", .protocol = http_protocol(), .options = &d->pull_tls};
+    d->sqs = sqs_options(n, false);
+    d->sqs_tls = sqs_options(n, true);
+    const struct net_listener websocket = {.name = "websocket",
+                                           .protocol = websocket_protocol(),
+                                           .options = &d->websocket};
+    const struct net_listener sqs = {.name = "pull",
+                                     .protocol = http_protocol(),
+                                     .options = &d->sqs,
+                                     .is_plain = true};
+    const struct net_listener sqs_tls = {
+        .name = "pull-tls", .protocol = http_protocol(), .options = &d->sqs_tls};
     add(d, websocket, &c->websocket_listen);
-    add(d, pull, &c->sqs_listen);
-    add(d, pull_tls, &c->sqs_tls_listen);
+    add(d, sqs, &c->sqs_listen);
+    add(d, sqs_tls, &c->sqs_tls_listen);
     add_amqp(d, n);
     add_admin(d, n);
 }

@@ -7,21 +7,21 @@
 #include "protocol/http/http.h"
 #include "protocol/websocket/websocket.h"
 
-#define DOORS_MAX 7
+#define LISTENERS_MAX 7
 
-struct doors {
-    struct net_door items[DOORS_MAX]; /* for net_open() */
+struct listeners {
+    struct net_listener items[LISTENERS_MAX]; /* for net_open() */
     size_t count;
     struct websocket_options websocket;
-    struct http_options pull;
-    struct http_options pull_tls;
+    struct http_options sqs;
+    struct http_options sqs_tls;
     struct amqp_options amqp;
     struct amqp_options amqp_login; /* with TLS too */
     struct http_options admin;
-    const struct http_door *admin_door;
+    const struct http_handler *admin_handler;
 };
 
 /* Those that the node's configuration opens. It points into itself: not to be copied. */
-void doors_init(struct doors *d, struct node *n);
+void listeners_init(struct listeners *d, struct node *n);
 
 #endif

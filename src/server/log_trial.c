@@ -35,17 +35,17 @@ struct applier {
 enum status
 log_trial_load_snapshot(const char *dir, uint64_t index, struct state **ret_state)
 {
-    struct disk_picture *reader = NULL;
-    struct image_loader *loader = image_loader_new();
+    struct disk_snapshot_reader *reader = NULL;
+    struct snapshot_loader *loader = snapshot_loader_new();
     struct slice chunk;
-    enum status st = disk_picture_open(dir, index, &reader);
-    while (st == ST_OK && (st = disk_picture_next(reader, &chunk)) == ST_OK &&
+    enum status st = disk_snapshot_reader_open(dir, index, &reader);
+    while (st == ST_OK && (st = disk_snapshot_reader_next(reader, &chunk)) == ST_OK &&
            chunk.size > 0)
-        st = image_loader_feed(loader, chunk);
-    disk_picture_close(reader);
+        st = snapshot_loader_feed(loader, chunk);
+    disk_snapshot_reader_close(reader);
     if (st == ST_OK)
-        return image_loader_finish(loader, ret_state);
-    image_loader_free(loader);
+        return snapshot_loader_finish(loader, ret_state);
+    snapshot_loader_free(loader);
     return st;
 }
 
@@ -237,7 +237,7 @@ skip_in_entry(struct applier *a, struct rlog_entry *entry, struct failed_record 
     f->type = "entry";
     f->size_bytes = entry->size;
     if (!is_repeated && entry->blob != NULL &&
-        entry_skip_all(entry->blob, a->state->stamp_ms))
+        entry_skip_all(entry->blob, a->state->timestamp_ms))
         return ST_OK;
     (void)snprintf(a->error->text, sizeof a->error->text,
                    "log entry %" PRIu64 " cannot be applied or skipped: %s",

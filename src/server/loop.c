@@ -27,12 +27,12 @@ handle_mail(struct node *n)
     for (;;) { /* bound: back-pressure of the network threads */
         if (n->mail == NULL)
             n->mail = mailbox_take(&n->box);
-        if (n->mail == NULL || !replica_takes_requests(n->replica))
+        if (n->mail == NULL || !replica_accepts_requests(n->replica))
             return;
         struct mail *mail = n->mail;
         n->mail = mail->next;
         mail->next = NULL;
-        replica_handle(n->replica, (struct parcel *)(void *)mail);
+        replica_handle(n->replica, (struct rpc_msg *)(void *)mail);
     }
 }
 
@@ -42,15 +42,15 @@ handle_passwords(struct node *n, uint64_t now_ms)
     struct broker *b = replica_broker(n->replica);
     struct verify v;
     struct auth_result result;
-    if (replica_is_handing_over(n->replica))
+    if (replica_is_transferring(n->replica))
         return;
-    while (auth_take(n->auth, now_ms, &result))
+    while (auth_pop_result(n->auth, now_ms, &result))
         if (result.outcome == AUTH_BUSY)
             broker_not_verified(b, result.conn);
         else
-            broker_verified(b, result.conn, result.outcome == AUTH_GOOD);
+            broker_verified(b, result.conn, result.outcome == AUTH_OK);
     while (broker_take_verify(b, &v))
-        if (auth_check(n->auth, &v, now_ms) == AUTH_GOOD)
+        if (auth_check(n->auth, &v, now_ms) == AUTH_OK)
             broker_verified(b, v.conn, true);
 }
 
@@ -65,31 +65,31 @@ update_serving(struct node *n)
 /* Sends the reply to a WebSocket client's admin command, and takes ownership of it. A
  * command that runs on a worker thread can end after node_close() has freed the replica. */
 static void
-send_answer_cb(struct node *n, struct parcel *parcel)
+send_reply_cb(struct node *n, struct rpc_msg *rpc)
 {
     if (n->replica == NULL)
-        parcel_free(parcel);
+        rpc_free(rpc);
     else
-        replica_answer(n->replica, parcel);
+        replica_reply(n->replica, rpc);
 }
 
 /* True: a command has run, whose decisions wait for the next turn. */
 static bool
-send_parcels(struct node *n)
+send_rpcs(struct node *n)
 {
     bool has_run = false;
-    struct mail_chain chain = {0};
-    replica_take_parcels(n->replica, node_now_ms(), &chain);
+    struct mail_list chain = {0};
+    replica_take_rpcs(n->replica, node_now_ms(), &chain);
     struct mail *mail = chain.first;
     while (mail != NULL) { /* bound: what the turn made */
         struct mail *next = mail->next;
-        struct parcel *parcel = (struct parcel *)(void *)mail;
-        if ((parcel->conn & CONTROL_CONN) != 0)
-            control_take_parcel(n->control, parcel);
-        else if (remote_take(n, parcel, send_answer_cb))
+        struct rpc_msg *rpc = (struct rpc_msg *)(void *)mail;
+        if ((rpc->conn & CONTROL_CONN) != 0)
+            control_handle_rpc(n->control, rpc);
+        else if (json_request_take(n, rpc, send_reply_cb))
             has_run = true;
         else
-            net_send(n->net, parcel);
+            net_send(n->net, rpc);
         mail = next;
     }
     net_flush(n->net);
@@ -102,10 +102,10 @@ arm_timer(struct node *n, bool has_work)
 {
     uint64_t now = node_now_ms();
     uint64_t at = replica_deadline(n->replica);
-    if (auth_deadline(n->auth) < at && !replica_is_handing_over(n->replica))
+    if (auth_deadline(n->auth) < at && !replica_is_transferring(n->replica))
         at = auth_deadline(n->auth);
     uint64_t delay = at > now ? at - now : 0;
-    if (has_work || (n->mail != NULL && replica_takes_requests(n->replica)))
+    if (has_work || (n->mail != NULL && replica_accepts_requests(n->replica)))
         delay = 0;
     if (n->stop_until_ms != 0 && delay > 10)
         delay = 10;
@@ -123,7 +123,7 @@ watch(struct node *n)
 {
     struct rlog_status log;
     rlog_get_status(replica_rlog(n->replica), &log);
-    watch_turn(&n->watch, &log, uv_hrtime());
+    commit_watch_tick(&n->watch, &log, uv_hrtime());
 }
 
 /* Keys may be old from the loss of a leader until all is applied that the next one has
@@ -141,7 +141,7 @@ sync_keys(struct node *n)
 }
 
 static void
-turn_cb(uv_prepare_t *prepare)
+tick_cb(uv_prepare_t *prepare)
 {
     struct node *n = prepare->data;
     if (n->is_failed)
@@ -152,25 +152,25 @@ turn_cb(uv_prepare_t *prepare)
     handle_passwords(n, now);
     handle_mail(n);
     handle_passwords(n, now); /* logins that came with the mail */
-    replica_end_turn(n->replica, now);
+    replica_end_iteration(n->replica, now);
     if (n->is_failed)
         return;
     watch(n);
-    node_tell_new_logins(n);
+    node_send_new_logins(n);
     node_watch_members(n, now);
-    directory_sync(n);
+    node_sync_queue_cache(n);
     sync_keys(n);
-    directory_count_traffic(n, now);
+    node_count_traffic(n, now);
     update_serving(n);
     node_watch_disk(n);
     node_watch_memory(n, now);
-    bool has_work = send_parcels(n);
-    control_turn(n->control, now);
-    has_work = desk_turn(n->desk) || has_work;
-    certificates_turn(n, now);
-    pages_turn(n->pages, now);
+    bool has_work = send_rpcs(n);
+    control_tick(n->control, now);
+    has_work = http_dispatcher_tick(n->http_dispatcher) || has_work;
+    certificates_tick(n, now);
+    endpoints_tick(n->endpoints, now);
     node_watch_start(n, now);
-    node_go_on_stopping(n, now);
+    node_shutdown_step(n, now);
     arm_timer(n, has_work);
 }
 
@@ -205,7 +205,7 @@ node_run(struct node *n)
               log_quote(version_text()), log_quote(n->config->data_dir),
               log_quote(n->config->cluster_listen));
     notify_ready(&n->notify);
-    (void)uv_prepare_start(&n->prepare, turn_cb);
+    (void)uv_prepare_start(&n->prepare, tick_cb);
     (void)uv_timer_start(&n->timer, timer_cb, 0, 0);
     (void)uv_run(&n->loop, UV_RUN_DEFAULT);
     log_event(LOG_INFO, "node.stopped", "clean=%s", n->is_failed ? "no" : "yes");

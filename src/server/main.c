@@ -110,7 +110,7 @@ run_backup(struct arguments *a, const struct config *c)
     a->backup.is_json = a->data.is_json;
     if (a->is_restore)
         return backup_restore(&a->backup);
-    return a->backup.to != NULL ? backup_cut(&a->backup) : backup_check(&a->backup);
+    return a->backup.to != NULL ? backup_extract(&a->backup) : backup_check(&a->backup);
 }
 
 static bool
@@ -145,7 +145,7 @@ parse_arguments(int argc, char **argv, struct arguments *ret_arguments)
         else if (strcmp(argv[i], "--json") == 0)
             ret_arguments->data.is_json = true;
         else if (strcmp(argv[i], "--yes") == 0)
-            ret_arguments->data.is_sure = true;
+            ret_arguments->data.is_confirmed = true;
         else if (parse_backup(argc - i, argv + i, ret_arguments, &used))
             i += used - 1;
         else
@@ -201,17 +201,17 @@ assertion_failed_cb(void *ctx, const char *assertion)
 static int
 run_once(struct config *c, bool has_log_file)
 {
-    struct trouble trouble = {.why = ST_OK};
+    struct log_failure failure = {.status = ST_OK};
     struct node *n = NULL;
     int code = 1;
-    bool is_started = node_open(c, &trouble, &n) == ST_OK;
+    bool is_started = node_open(c, &failure, &n) == ST_OK;
     if (is_started) {
         assert_hook_set(assertion_failed_cb, n);
         code = node_run(n);
         assert_hook_set(NULL, NULL);
         node_close(n);
     }
-    if (trouble.why != ST_OK && rejoin_try(c, &trouble) == ST_OK)
+    if (failure.status != ST_OK && rejoin_try(c, &failure) == ST_OK)
         return -1;
     if (!is_started && has_log_file) {
         log_init(STDERR_FILENO, c->node_id, c->log_level);
@@ -230,13 +230,13 @@ run_node(struct config *c)
     if (fd < 0)
         return 1;
     log_init(fd, c->node_id, c->log_level);
-    process_take_descriptors();
+    process_raise_fd_limit();
     if (RAND_bytes((unsigned char *)keys, sizeof keys) != 1)
         return 1;
     map_seed(keys[0], keys[1]);
     (void)signal(SIGPIPE, SIG_IGN);
     int code;
-    do { /* bound: DISK_ASIDES_PER_HOUR */
+    do { /* bound: DISK_QUARANTINES_PER_HOUR */
         code = run_once(c, fd != STDERR_FILENO);
     } while (code < 0);
     return code;
@@ -290,9 +290,10 @@ main(int argc, char **argv)
     else if (arguments.is_join)
         code = join_cluster(c, arguments.invite, arguments.data.is_json);
     else if (arguments.is_recovery)
-        code = recover(&(struct recover_options){.config = c,
-                                                 .is_json = arguments.data.is_json,
-                                                 .is_sure = arguments.data.is_sure});
+        code = recover(
+            &(struct recover_options){.config = c,
+                                      .is_json = arguments.data.is_json,
+                                      .is_confirmed = arguments.data.is_confirmed});
     else
         code = arguments.is_check ? config_check(c, arguments.user) : run_node(c);
     config_free(c);

@@ -9,27 +9,27 @@
 #include <string.h>
 
 static void
-say(const struct trouble *t, const char *aside, const char *consequence)
+say(const struct log_failure *t, const char *quarantine, const char *consequence)
 {
     const struct disk_error *e = &t->error;
-    bool is_conflict = t->why == ST_CONFLICT;
+    bool is_conflict = t->status == ST_CONFLICT;
     if (is_conflict || e->file[0] == 0)
         log_event(LOG_ERROR, is_conflict ? "raft.conflict" : "disk.damaged",
                   "detail=%s quarantine_dir=%s consequence=%s", log_quote(e->text),
-                  log_quote(aside), log_quote(consequence));
+                  log_quote(quarantine), log_quote(consequence));
     else
         log_event(LOG_ERROR, "disk.damaged",
                   "file=%s offset=%llu detail=%s quarantine_dir=%s consequence=%s",
                   log_quote(e->file), (unsigned long long)e->offset, log_quote(e->text),
-                  log_quote(aside), log_quote(consequence));
+                  log_quote(quarantine), log_quote(consequence));
 }
 
 /* Nobody else has what is damaged here, or may say in which term this node voted. */
 static void
-refuse(const struct config *c, const struct trouble *t, bool is_member)
+refuse(const struct config *c, const struct log_failure *t, bool is_member)
 {
     char consequence[400];
-    if (t->why == ST_CONFLICT)
+    if (t->status == ST_CONFLICT)
         (void)snprintf(consequence, sizeof consequence,
                        "exiting; the other members do not make a majority");
     else if (t->error.is_final && is_member)
@@ -46,26 +46,26 @@ refuse(const struct config *c, const struct trouble *t, bool is_member)
 }
 
 enum status
-rejoin_try(const struct config *c, const struct trouble *trouble)
+rejoin_try(const struct config *c, const struct log_failure *failure)
 {
-    const struct rlog_members *members = &trouble->error.members;
-    char name[DISK_ASIDE_NAME_BYTES];
+    const struct rlog_members *members = &failure->error.members;
+    char name[DISK_QUARANTINE_NAME_BYTES];
     struct disk_error error;
     struct disk_options options = {.dir = c->data_dir, .node_id = c->node_id};
     if (members->count == 0)
         members = &c->initial_cluster;
     bool is_possible = rlog_members_can_spare(members, c->node_id);
-    if (!is_possible || trouble->error.is_final) {
-        refuse(c, trouble, is_possible);
+    if (!is_possible || failure->error.is_final) {
+        refuse(c, failure, is_possible);
         return ST_DENIED;
     }
     config_cluster_id(c, options.cluster_id);
-    enum status st = disk_set_aside(&options, trouble->error.text, name, &error);
+    enum status st = disk_quarantine(&options, failure->error.text, name, &error);
     if (st == ST_OK) {
-        say(trouble, name, "rejoining: all of it comes from the other members");
+        say(failure, name, "rejoining: all of it comes from the other members");
         return ST_OK;
     }
-    say(trouble, "none", "exiting");
+    say(failure, "none", "exiting");
     log_event(LOG_ERROR, "disk.quarantine_failed",
               "status=%s detail=%s consequence=exiting", log_quote(status_name(st)),
               log_quote(error.text));

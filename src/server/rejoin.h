@@ -10,14 +10,15 @@
 #include "raft/disk/disk.h"
 
 /* Why a node did not start, or ended. */
-struct trouble {
-    enum status why; /* ST_OK: nothing of this kind; ST_CORRUPT, ST_CONFLICT */
+struct log_failure {
+    enum status status; /* ST_OK: nothing of this kind; ST_CORRUPT, ST_CONFLICT */
     struct disk_error error;
 };
 
 /* Of a node that is closed. One line to the log says what is wrong, where, and what
  * follows. ST_OK: the data was set aside; open the node again. Else the process ends.
  */
-enum status rejoin_try(const struct config *c, const struct trouble *trouble) MUST_USE;
+enum status rejoin_try(const struct config *c,
+                       const struct log_failure *failure) MUST_USE;
 
 #endif

@@ -32,13 +32,13 @@ static void
 ring(void *ctx)
 {
     struct node *n = ctx;
-    (void)uv_async_send(&n->bell);
+    (void)uv_async_send(&n->wakeup);
 }
 
 static void
-bell_cb(uv_async_t *bell)
+wakeup_cb(uv_async_t *wakeup)
 {
-    struct node *n = bell->data;
+    struct node *n = wakeup->data;
     if (n->replica == NULL)
         return;
     disk_deliver(n->disk, replica_rlog(n->replica), node_now_ms());
@@ -62,17 +62,17 @@ route_cb(void *ctx, bool is_serving, uint64_t leader)
 
 /* Whatever else the log line will need. False: it is not about what the disk has. */
 static bool
-note_trouble(struct node *n, enum status why, const char *what)
+note_trouble(struct node *n, enum status reason, const char *what)
 {
-    struct trouble *t = n->trouble;
+    struct log_failure *t = n->log_failure;
     const struct disk_error *damage = disk_damage(n->disk);
-    if (why == ST_CORRUPT && damage->text[0] != '\0')
+    if (reason == ST_CORRUPT && damage->text[0] != '\0')
         t->error = *damage;
-    else if (why == ST_CONFLICT)
+    else if (reason == ST_CONFLICT)
         (void)snprintf(t->error.text, sizeof t->error.text, "%s", what);
     else
         return false;
-    t->why = why;
+    t->status = reason;
     if (n->replica != NULL)
         rlog_get_members(replica_rlog(n->replica), &t->error.members);
     else
@@ -81,15 +81,15 @@ note_trouble(struct node *n, enum status why, const char *what)
 }
 
 static void
-fatal_cb(void *ctx, enum status why, const char *what)
+fatal_cb(void *ctx, enum status reason, const char *what)
 {
     struct node *n = ctx;
     n->is_failed = true;
     uv_stop(&n->loop);
-    if (note_trouble(n, why, what))
+    if (note_trouble(n, reason, what))
         return;
     log_event(LOG_ERROR, "node.fatal", "status=%s detail=%s consequence=exiting",
-              log_quote(status_name(why)), log_quote(what));
+              log_quote(status_name(reason)), log_quote(what));
 }
 
 static void
@@ -139,7 +139,7 @@ met_cb(void *ctx, uint64_t peer)
 {
     struct node *n = ctx;
     if (!n->is_failed && n->cluster != NULL)
-        node_met_peer(n, peer);
+        node_on_peer_hello(n, peer);
 }
 
 static void
@@ -149,7 +149,7 @@ up_cb(void *ctx, uint64_t peer)
     if (n->is_failed || n->cluster == NULL)
         return;
     replica_peer_up(n->replica, peer, node_now_ms());
-    node_tell_logins(n, peer);
+    node_send_logins(n, peer);
 }
 
 static void
@@ -172,10 +172,10 @@ open_loop(struct node *n)
     n->loop.data = n;
     (void)uv_prepare_init(&n->loop, &n->prepare);
     (void)uv_timer_init(&n->loop, &n->timer);
-    n->prepare.data = n->timer.data = n->bell.data = n;
-    if (uv_async_init(&n->loop, &n->bell, bell_cb) != 0)
+    n->prepare.data = n->timer.data = n->wakeup.data = n;
+    if (uv_async_init(&n->loop, &n->wakeup, wakeup_cb) != 0)
         return ST_NOMEM;
-    n->bell.data = n;
+    n->wakeup.data = n;
     for (size_t i = 0; i < 3; i++) {
         (void)uv_signal_init(&n->loop, &n->signals[i]);
         n->signals[i].data = n;
@@ -194,8 +194,8 @@ open_disk(struct node *n)
         .dir = c->data_dir,
         .node_id = c->node_id,
         .boot_id = boot_id,
-        .bell = ring,
-        .bell_ctx = n,
+        .wakeup = ring,
+        .wakeup_ctx = n,
         .salvage_cb = entry_has_damaged_bodies,
         .progress_cb = node_scan_progress_cb,
         .progress_ctx = n,
@@ -208,9 +208,9 @@ open_disk(struct node *n)
     config_cluster_id(c, options.cluster_id);
     enum status st = disk_open(&options, &n->disk, &error);
     if (st == ST_OK)
-        node_read_origin(n);
+        node_read_backup_id(n);
     if (st == ST_CORRUPT)
-        *n->trouble = (struct trouble){.why = st, .error = error};
+        *n->log_failure = (struct log_failure){.status = st, .error = error};
     else if (st != ST_OK)
         log_event(LOG_ERROR, "disk.refused", "status=%s detail=%s",
                   log_quote(status_name(st)), log_quote(error.text));
@@ -290,21 +290,21 @@ open_cluster(struct node *n)
     };
     const struct cluster_callbacks callbacks = {
         .frame_cb = frame_cb,
-        .met_cb = met_cb,
+        .hello_cb = met_cb,
         .up_cb = up_cb,
         .down_cb = down_cb,
         .ctx = n,
     };
     config_cluster_id(c, options.cluster_id);
     node_members(n, &options.members);
-    n->members_stamp = rlog_members_stamp(replica_rlog(n->replica));
+    n->members_generation = rlog_members_generation(replica_rlog(n->replica));
     const struct rlog_member *self = rlog_members_find(&options.members, c->node_id);
     options.cluster_address = self != NULL ? self->address : c->cluster_listen;
     return cluster_open(&n->loop, &options, &callbacks, &n->cluster);
 }
 
 static uint64_t
-most_sockets(const struct node *n)
+max_sockets(const struct node *n)
 {
     uint64_t descriptors = process_client_descriptors(node_network_threads(n));
     return descriptors < n->memory.connections ? descriptors : n->memory.connections;
@@ -314,20 +314,20 @@ static enum status
 open_net(struct node *n)
 {
     const struct config *c = n->config;
-    struct doors doors;
-    doors_init(&doors, n);
+    struct listeners listeners;
+    listeners_init(&listeners, n);
     const struct net_options options = {
-        .doors = doors.items,
-        .door_count = doors.count,
-        .cert_file = c->client_cert,
-        .key_file = c->client_key,
+        .listeners = listeners.items,
+        .listener_count = listeners.count,
+        .cert_file = c->tls_cert,
+        .key_file = c->tls_key,
         .client_ca_file = c->amqp_client_ca,
         .threads = node_network_threads(n),
-        .max_sockets = most_sockets(n),
+        .max_sockets = max_sockets(n),
         .memory = n->memory.net,
         .core_box = &n->box,
-        .bell_cb = ring,
-        .bell_ctx = n,
+        .wakeup_cb = ring,
+        .wakeup_ctx = n,
     };
     return net_open(&options, &n->net);
 }
@@ -336,7 +336,7 @@ static enum status
 open_auth(struct node *n)
 {
     const struct auth_options options = {
-        .bell_cb = ring,
+        .wakeup_cb = ring,
         .is_wanted_cb = is_wanted_cb,
         .ctx = n,
     };
@@ -344,24 +344,24 @@ open_auth(struct node *n)
 }
 
 enum status
-node_open(struct config *config, struct trouble *trouble, struct node **ret_node)
+node_open(struct config *config, struct log_failure *failure, struct node **ret_node)
 {
     struct node *n = mem_calloc(1, sizeof *n);
     struct process_status process;
     process_read(&process);
     n->started_ms = process.start_ms;
     n->config = config;
-    n->trouble = trouble;
+    n->log_failure = failure;
     node_find_memory(n);
     mailbox_init(&n->box);
     keyring_init(&n->keyring);
-    n->desk = desk_new(n);
-    rounds_init(&n->rounds);
+    n->http_dispatcher = http_dispatcher_new(n);
+    diagnostics_init(&n->diagnostics);
     notify_open(&n->notify);
     enum status st = open_loop(n);
     enum status pages = st;
     if (st == ST_OK) /* in force last: what else is wrong is said too */
-        pages = pages_open(n, &n->pages);
+        pages = endpoints_open(n, &n->endpoints);
     if (st == ST_OK)
         st = open_auth(n);
     if (st == ST_OK)
@@ -383,7 +383,7 @@ node_open(struct config *config, struct trouble *trouble, struct node **ret_node
         node_close(n);
         return st;
     }
-    pages_started(n->pages);
+    endpoints_started(n->endpoints);
     *ret_node = n;
     return ST_OK;
 }
@@ -407,7 +407,7 @@ node_close(struct node *n)
 {
     if (n == NULL)
         return;
-    pages_close(n->pages); /* its thread rings the loop's bell */
+    endpoints_close(n->endpoints); /* its thread rings the loop's bell */
     if (n->net != NULL)
         net_close(n->net);
     n->net = NULL; /* commands that end from here on have no client to tell */
@@ -433,15 +433,15 @@ node_close(struct node *n)
     for (int round = 0; round < 2; round++) {
         while (mail != NULL) { /* bound: what was left */
             struct mail *next = mail->next;
-            parcel_free((struct parcel *)(void *)mail);
+            rpc_free((struct rpc_msg *)(void *)mail);
             mail = next;
         }
         mail = mailbox_take(&n->box);
     }
-    desk_free(n->desk);
+    http_dispatcher_free(n->http_dispatcher);
     notify_close(&n->notify);
     keyring_fini(&n->keyring);
-    rounds_fini(&n->rounds);
-    mem_free(n->directory);
+    diagnostics_fini(&n->diagnostics);
+    mem_free(n->queue_cache);
     mem_free(n);
 }

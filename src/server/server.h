@@ -9,7 +9,7 @@
  * leaves nothing behind. Here and later, until node_close(): a log that is damaged or
  * contradicts the cluster's is told in *trouble and not logged. */
 enum status node_open(struct config *config,
-                      struct trouble *trouble,
+                      struct log_failure *failure,
                       struct node **ret_node) MUST_USE;
 /* Runs until it is stopped by a signal or by a failure. 0 or 1 for exit(). */
 int node_run(struct node *n);
@@ -22,6 +22,6 @@ void node_stop(struct node *n);
 /* TERM and INT stop the node, HUP reads the certificates again. */
 void node_signal_cb(uv_signal_t *handle, int number);
 /* shutdown.c: once a turn. */
-void node_go_on_stopping(struct node *n, uint64_t now_ms);
+void node_shutdown_step(struct node *n, uint64_t now_ms);
 
 #endif

@@ -41,7 +41,7 @@ is_drained(const struct node *n, uint64_t now_ms)
 }
 
 void
-node_go_on_stopping(struct node *n, uint64_t now_ms)
+node_shutdown_step(struct node *n, uint64_t now_ms)
 {
     struct replica_status s;
     if (n->stop_until_ms == 0)
@@ -51,7 +51,7 @@ node_go_on_stopping(struct node *n, uint64_t now_ms)
     bool may_hand_over =
         is_leading && s.log.peer_count > 0 && now_ms < n->stop_until_ms;
     if (may_hand_over && !s.log.is_transferring &&
-        !replica_is_handing_over(n->replica)) {
+        !replica_is_transferring(n->replica)) {
         enum status st = replica_transfer(n->replica, 0, now_ms);
         (void)st; /* again in the next turn */
     }

@@ -20,13 +20,13 @@
 #include <time.h>
 
 #define COPIES        500000
-#define MESSAGES_MOST 20000
+#define MESSAGES_MAX  20000
 #define BATCH         10
 #define KEYS          100
 #define ROUNDS        5
-#define SIZE_MOST     4096
+#define BODY_SIZE_MAX 4096
 
-enum column { PROCESSOR_US, LOG_BYTES, HEAP_BYTES, IMAGE_BYTES, COLUMNS };
+enum column { PROCESSOR_US, LOG_BYTES, HEAP_BYTES, SNAPSHOT_BYTES, COLUMNS };
 
 static void
 make_topic(struct world *w, unsigned subscriptions)
@@ -49,17 +49,18 @@ make_topic(struct world *w, unsigned subscriptions)
 static size_t
 publish_batch(struct world *w, unsigned first, struct slice body)
 {
-    struct call *call = call_new(CALL_SEND, 1, slice_from_text("news"), BATCH);
-    assert(call != NULL);
+    struct api_request *api_request =
+        api_request_new(API_SEND, 1, slice_from_text("news"), BATCH);
+    assert(api_request != NULL);
     for (unsigned i = 0; i < BATCH; i++) {
         char key[16];
         (void)snprintf(key, sizeof key, "story-%u", (first + i) % KEYS);
         struct publish_parts parts = {.body = body, .key = slice_from_text(key)};
-        call->send[i].publish.fields.type = BODY_TEXT;
-        if (!publish_set_parts(&call->send[i].publish, &parts))
+        api_request->send[i].publish.fields.type = BODY_TEXT;
+        if (!publish_set_parts(&api_request->send[i].publish, &parts))
             abort();
     }
-    broker_handle(w->b, &call->parcel);
+    broker_handle(w->b, &api_request->rpc);
     size_t size = 0;
     bool is_sync;
     for (const struct world_entry *e; (e = world_take(w, &is_sync)) != NULL;)
@@ -70,16 +71,17 @@ publish_batch(struct world *w, unsigned first, struct slice body)
 }
 
 static double
-image_bytes(struct state *s)
+snapshot_bytes(struct state *s)
 {
     double size = 0;
-    struct image *image = image_begin(s);
-    while (!image_is_done(image)) {
-        image_step(image, 1000);
-        for (struct blob *piece; (piece = image_next(image)) != NULL; blob_put(piece))
-            size += piece->size;
+    struct snapshot *snapshot = snapshot_begin(s);
+    while (!snapshot_is_done(snapshot)) {
+        snapshot_step(snapshot, 1000);
+        for (struct blob *chunk; (chunk = snapshot_next(snapshot)) != NULL;
+             blob_put(chunk))
+            size += chunk->size;
     }
-    image_end(image);
+    snapshot_end(snapshot);
     return size;
 }
 
@@ -95,11 +97,11 @@ static void
 measure(unsigned subscriptions, struct slice body, double ret[COLUMNS])
 {
     static struct world w;
-    unsigned count = MIN(COPIES / subscriptions, MESSAGES_MOST);
+    unsigned count = MIN(COPIES / subscriptions, MESSAGES_MAX);
     world_init(&w, 1);
     world_lead(&w);
     make_topic(&w, subscriptions);
-    ret[IMAGE_BYTES] = -image_bytes(w.other);
+    ret[SNAPSHOT_BYTES] = -snapshot_bytes(w.other);
     ret[HEAP_BYTES] = -heap_bytes(&w);
     ret[LOG_BYTES] = 0;
     clock_t begin = clock();
@@ -107,7 +109,7 @@ measure(unsigned subscriptions, struct slice body, double ret[COLUMNS])
         ret[LOG_BYTES] += (double)publish_batch(&w, i, body);
     ret[PROCESSOR_US] = (double)(clock() - begin) * 1e6 / CLOCKS_PER_SEC;
     ret[HEAP_BYTES] += heap_bytes(&w);
-    ret[IMAGE_BYTES] += image_bytes(w.other);
+    ret[SNAPSHOT_BYTES] += snapshot_bytes(w.other);
     assert(state_queue_by_name(w.other, slice_from_text("s0"))->counts.messages ==
            count);
     for (unsigned i = 0; i < COLUMNS; i++)
@@ -118,11 +120,11 @@ measure(unsigned subscriptions, struct slice body, double ret[COLUMNS])
 int
 main(int argc, char **argv)
 {
-    static char text[SIZE_MOST];
+    static char text[BODY_SIZE_MAX];
     double one[COLUMNS];
     size_t size = argc > 1 ? strtoul(argv[1], NULL, 10) : 1024;
-    if (size == 0 || size > SIZE_MOST) {
-        (void)fprintf(stderr, "usage: bench-fanout [1 to %d]\n", SIZE_MOST);
+    if (size == 0 || size > BODY_SIZE_MAX) {
+        (void)fprintf(stderr, "usage: bench-fanout [1 to %d]\n", BODY_SIZE_MAX);
         return 2;
     }
     memset(text, 'x', size);

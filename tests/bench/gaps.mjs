@@ -59,7 +59,7 @@ try {
       await goesOn(load, 50);
       await until(async () => (await Promise.all(nodes.map((node) => ask(node, "cluster", "status")))).some((status) => status?.role === "leader" && status.node !== leader.id), 30000);
       gaps.push(load.gap());
-      await mend();
+      await repair();
     }
     gaps.sort((a, b) => a - b);
     const at = (share) => gaps[Math.min(gaps.length - 1, Math.floor(gaps.length * share))];

@@ -62,23 +62,23 @@ make_queues(struct world *w, const struct scene *scene)
 static void
 make_calls(struct world *w,
            const struct scene *scene,
-           enum call_verb verb,
+           enum api_operation verb,
            uint64_t count)
 {
     uint64_t begin_ms = w->now_ms;
     for (uint64_t i = 0; i < count; i += BATCH) {
         char name[NAME_BYTES];
         struct slice queue = slice_from_text(name_of(i / BATCH % scene->queues, name));
-        struct call *call = call_new(verb, 1, queue, BATCH);
-        assert(call != NULL);
-        for (unsigned k = 0; verb == CALL_SEND && k < BATCH; k++) {
-            struct publish_fields *publish = &call->send[k].publish;
+        struct api_request *api_request = api_request_new(verb, 1, queue, BATCH);
+        assert(api_request != NULL);
+        for (unsigned k = 0; verb == API_SEND && k < BATCH; k++) {
+            struct publish_fields *publish = &api_request->send[k].publish;
             publish->body = world_body("a job", name_of((i + k) % KEYS, name));
             publish->fields.key_size = (uint8_t)strlen(name);
             publish->fields.type = 1;
         }
         world_tick(w, begin_ms + i * scene->within_ms / count - w->now_ms);
-        broker_handle(w->b, &call->parcel);
+        broker_handle(w->b, &api_request->rpc);
         world_commit(w);
         (void)world_drain(w);
     }
@@ -97,8 +97,8 @@ leased_count(const struct state *s)
 static void
 end_leases(struct world *w, const struct scene *scene)
 {
-    double leader_most_ms = 0;
-    double follower_most_ms = 0;
+    double leader_max_ms = 0;
+    double follower_max_ms = 0;
     uint64_t step_ms = 1000 * LEASE_SECS + 1 - scene->within_ms;
     uint64_t first_ms = w->now_ms + step_ms;
     while (leased_count(w->other) > 0) {
@@ -115,13 +115,12 @@ end_leases(struct world *w, const struct scene *scene)
             blob_put(batch.entry);
         }
         double leader_ms = processor_ms() - begin_ms - follower_ms;
-        leader_most_ms = leader_ms > leader_most_ms ? leader_ms : leader_most_ms;
-        follower_most_ms =
-            follower_ms > follower_most_ms ? follower_ms : follower_most_ms;
+        leader_max_ms = leader_ms > leader_max_ms ? leader_ms : leader_max_ms;
+        follower_max_ms = follower_ms > follower_max_ms ? follower_ms : follower_max_ms;
         step_ms = 1 + (uint64_t)leader_ms;
     }
-    printf("%-36s %9.2f %9.2f %5d %12llu\n", scene->title, leader_most_ms,
-           follower_most_ms, GOAL_MS, (unsigned long long)(w->now_ms - first_ms));
+    printf("%-36s %9.2f %9.2f %5d %12llu\n", scene->title, leader_max_ms,
+           follower_max_ms, GOAL_MS, (unsigned long long)(w->now_ms - first_ms));
 }
 
 int
@@ -147,8 +146,8 @@ main(int argc, char **argv)
         world_init(w, 1);
         world_lead(w);
         make_queues(w, &scenes[i]);
-        make_calls(w, &scenes[i], CALL_SEND, count);
-        make_calls(w, &scenes[i], CALL_RECEIVE, count);
+        make_calls(w, &scenes[i], API_SEND, count);
+        make_calls(w, &scenes[i], API_RECEIVE, count);
         assert(leased_count(w->other) >= count);
         end_leases(w, &scenes[i]);
         world_fini(w);

@@ -68,7 +68,7 @@ struct bench {
     struct request *requests[GROUP];
     struct blob *entries[GROUP];
     size_t entry_count;
-    struct mail_chain out;
+    struct mail_list out;
     struct bytes written; /* what goes to TLS */
     char publish[BODY + 64];
     struct uuid ids[GROUP]; /* of the messages that were delivered */
@@ -153,7 +153,7 @@ unframe(struct bench *b, int conn)
 static inline void
 parse(struct bench *b, uint64_t conn, enum login_role role)
 {
-    const struct speaker speaker = {conn, role, QUEUE_DISTRIBUTE};
+    const struct request_source speaker = {conn, role, QUEUE_DISTRIBUTE};
     for (int i = 0; i < GROUP; i++) {
         b->requests[i] = request_parse(b->parser, &speaker, true, b->payloads[i]);
         if (b->requests[i] == NULL || b->requests[i]->code != 0)
@@ -165,7 +165,7 @@ static inline void
 decide(struct bench *b)
 {
     for (int i = 0; i < GROUP; i++)
-        broker_handle(b->world.b, &b->requests[i]->parcel);
+        broker_handle(b->world.b, &b->requests[i]->rpc);
 }
 
 static inline void
@@ -199,7 +199,7 @@ commit(struct bench *b)
 {
     for (size_t i = 0; i < b->entry_count; i++)
         broker_committed(b->world.b, b->world.index - b->entry_count + i + 1);
-    broker_take_parcels(b->world.b, &b->out);
+    broker_take_rpcs(b->world.b, &b->out);
     for (size_t i = 0; i < b->entry_count; i++)
         blob_put(b->entries[i]);
 }
@@ -209,27 +209,27 @@ static inline void
 write_out(struct bench *b, bool is_delivery)
 {
     static const struct reply_names names = {"self-hosted", "local"};
-    struct mail_chain rest = {NULL, NULL};
-    struct parcel *parcel;
+    struct mail_list rest = {NULL, NULL};
+    struct rpc_msg *rpc;
     bytes_clear(&b->written);
-    while ((parcel = (struct parcel *)(void *)b->out.first) != NULL) {
-        b->out.first = parcel->mail.next;
-        parcel->mail.next = NULL;
-        if ((parcel->kind == PARCEL_DELIVERY) != is_delivery) {
-            struct mail_chain one = {&parcel->mail, &parcel->mail};
-            parcel_chain_move(&rest, &one);
+    while ((rpc = (struct rpc_msg *)(void *)b->out.first) != NULL) {
+        b->out.first = rpc->mail.next;
+        rpc->mail.next = NULL;
+        if ((rpc->kind == RPC_DELIVERY) != is_delivery) {
+            struct mail_list one = {&rpc->mail, &rpc->mail};
+            rpc_list_move(&rest, &one);
             continue;
         }
         size_t begin = ws_encode_begin(&b->written);
         if (is_delivery) {
-            struct delivery *d = (struct delivery *)(void *)parcel;
+            struct delivery *d = (struct delivery *)(void *)rpc;
             b->ids[b->id_count++] = d->id;
             delivery_format(d, &b->written);
         } else {
-            reply_format((struct request *)(void *)parcel, &names, &b->written);
+            reply_format((struct request *)(void *)rpc, &names, &b->written);
         }
         ws_encode_end(&b->written, begin, WS_TEXT);
-        parcel_free(parcel);
+        rpc_free(rpc);
     }
     b->out = rest;
     b->sum += b->written.size;
@@ -259,10 +259,10 @@ STAGE_OF(ack_commit, commit(b))
 STAGE_OF(ack_write, write_out(b, false))
 
 static void
-measure(struct bench *b, enum stage stage, void (*run)(struct bench *b))
+measure(struct bench *b, enum stage stage, void (*task)(struct bench *b))
 {
     uint64_t begin = now_ns();
-    run(b);
+    task(b);
     b->ns[stage] += now_ns() - begin;
 }
 
@@ -283,13 +283,13 @@ turn(struct bench *b)
     measure(b, STAGE_DELIVERY_WRITE, stage_delivery_write);
     if (b->id_count != GROUP)
         fail("not each message was delivered");
-    struct signal *taken = world_signal(PARCEL_PROGRESS, SUBSCRIBER);
+    struct signal *taken = world_signal(RPC_PROGRESS, SUBSCRIBER);
     struct world_conn *c = &b->world.conns[SUBSCRIBER];
     c->frames += GROUP;
     c->bytes += GROUP * (uint64_t)(BODY + 128);
     taken->frames_sent = c->frames;
     taken->bytes_sent = c->bytes;
-    broker_handle(b->world.b, &taken->parcel);
+    broker_handle(b->world.b, &taken->rpc);
     make_acks(b);
     measure(b, STAGE_ACK_FRAME, stage_ack_frame);
     measure(b, STAGE_ACK_PARSE, stage_ack_parse);
@@ -305,7 +305,7 @@ static void
 fill(struct bench *b, uint64_t waiting)
 {
     for (uint64_t i = 0; i < waiting; i++) {
-        struct request *r = world_request(PARCEL_PUBLISH, PUBLISHER);
+        struct request *r = world_request(RPC_PUBLISH, PUBLISHER);
         r->publish.body = blob_new(BODY);
         memset(r->publish.body->data, 'x', BODY);
         r->publish.fields = message_fields_default();
@@ -339,7 +339,7 @@ begin(struct bench *b, uint64_t waiting)
     r->login->capacity = waiting > 0 ? GROUP : 4 * GROUP;
     world_log_in(&b->world, r, true);
     world_commit(&b->world);
-    broker_take_parcels(b->world.b, &b->out);
+    broker_take_rpcs(b->world.b, &b->out);
     b->parser = request_parser_new();
     b->codec = ws_codec_new();
     for (int i = 0; i < 3; i++)

@@ -13,14 +13,14 @@ import * as settings from "./fields/settings.mjs";
 import * as subscribing from "./fields/subscriber.mjs";
 import { Cluster, until } from "./lib.mjs";
 
-const MESSAGES_MOST = 24;
+const MESSAGES_MAX = 24;
 const MEMORY_MOST = 8 << 20;
 let cluster, admin, holder, base, held;
 
 /** A queue with a message in each place: held by holder (one of durability 0 too), delayed, dead. None waits. */
 before(async () => {
   cluster = await Cluster.up({ nodes: 1,
-    set: { "saved-session-timeout-secs": 3600, "max-messages": MESSAGES_MOST, "max-messages-memory": MEMORY_MOST } });
+    set: { "saved-session-timeout-secs": 3600, "max-messages": MESSAGES_MAX, "max-messages-memory": MEMORY_MOST } });
   base = logins.bases(cluster.info.logins);
   admin = await cluster.admin();
   holder = await cluster.subscriber(2);
@@ -287,7 +287,7 @@ async function filled(count, body, use) {
   }
 }
 
-group("limits: as many messages as the queue can hold", () => filled(MESSAGES_MOST - 4, "x", () => full(210, "one more")));
+group("limits: as many messages as the queue can hold", () => filled(MESSAGES_MAX - 4, "x", () => full(210, "one more")));
 group("limits: all the memory for messages",
   () => having({ "max-ws-msg-len": 1048576 }, () => filled(9, "x".repeat(900000), () => full(211, "x".repeat(300000)))));
 

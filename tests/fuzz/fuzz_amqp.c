@@ -50,12 +50,12 @@ check_frames(const struct bytes *heard)
 {
     struct reader r = reader_of(slice_of(heard->data, heard->size));
     while (reader_left(&r) > 0) {
-        struct slice head = read_slice(&r, 8);
+        struct slice header = read_slice(&r, 8);
         struct amqp_value performative;
         require(!r.bad);
-        if (head.data[0] == 'A')
+        if (header.data[0] == 'A')
             continue;
-        struct slice body = read_slice(&r, __builtin_bswap32(get_u32(head.data)) - 8);
+        struct slice body = read_slice(&r, __builtin_bswap32(get_u32(header.data)) - 8);
         require(!r.bad && (body.size == 0 || amqp_read(&body, &performative)));
     }
 }
@@ -71,14 +71,14 @@ check_annotated(struct slice message)
                                     .envelope_size = sizeof envelope - 1}};
     if (message.size == 0 || !amqp_sections_read(message, &sections))
         return;
-    size_t body_size = sections.body.whole.size;
+    size_t body_size = sections.body.encoded.size;
     d.body = blob_try_new(message.size + d.fields.envelope_size);
     require(d.body != NULL);
     memcpy(mempcpy(d.body->data, message.data, message.size), envelope,
            d.fields.envelope_size);
     require(amqp_message_convert(&d));
     require(amqp_sections_read(blob_slice(d.body), &sections));
-    require(sections.annotations.number > 0 && sections.body.whole.size == body_size);
+    require(sections.annotations.number > 0 && sections.body.encoded.size == body_size);
     blob_put(d.body);
 }
 

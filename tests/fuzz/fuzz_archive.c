@@ -39,42 +39,42 @@ send_raw(struct kept *n, struct slice body)
 }
 
 static void
-take_step(struct keepers *t, struct reader *r, bool *is_touched)
+take_step(struct stores *t, struct reader *r, bool *is_touched)
 {
     static const uint8_t zeros[256];
     struct kept *n = &t->nodes[0];
     uint32_t count = state_queue(t->state, 1)->topic->count;
     enum step step = (enum step)(read_u8(r) % KINDS);
-    const struct listed_segment s = keepers_segment(t, 1, read_u8(r) % count);
+    const struct listed_segment s = stores_segment(t, 1, read_u8(r) % count);
     struct bytes *file = memfiles_bytes(&n->files, s.name);
     uint8_t x = read_u8(r);
     uint8_t y = read_u8(r);
     const struct archive_frame frame = {.type = (enum archive_frame_type)(1 + x % 4),
                                         .segment = s,
                                         .offset = x / 8u,
-                                        .piece = slice_of(zeros, y)};
+                                        .chunk = slice_of(zeros, y)};
     if (step == RAW_FRAME)
         send_raw(n, read_slice(r, x));
     if (step == FRAME)
         kept_receive(n, 2 + x / 4u % 2, archive_frame_encode(&frame));
     if (step == PUBLISH)
-        keepers_publish(t, 1 + x % 2u, y);
+        stores_publish(t, 1 + x % 2u, y);
     if (step == TRIM && count > 1)
-        keepers_commit(
+        stores_commit(
             t, &(struct record){.type = RECORD_TOPIC_TRIM, .queue = 1, .count = 1});
     if (step == RUN) {
         t->now_ms += 16u * y;
-        keepers_run(t, x % 8u);
+        stores_run(t, x % 8u);
     }
     if (step == READ && kept_read(n, s, 0, x % 2) != NULL && !*is_touched) {
-        keepers_run(t, 0);
+        stores_run(t, 0);
         require(crc32c(0, n->read->data, n->read->size) == s.crc ||
                 n->status.report.lost > 0);
     }
     if (step == FLIP && x < file->size)
         file->data[x] ^= y;
     if (step == CUT)
-        require(memfiles_table(&n->files).cut(&n->files, s.name, x) == ST_OK);
+        require(memfiles_table(&n->files).truncate(&n->files, s.name, x) == ST_OK);
     if (step == RESTART) {
         memfiles_power_cut(&n->files, x);
         kept_start(n);
@@ -93,13 +93,13 @@ take_step(struct keepers *t, struct reader *r, bool *is_touched)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct keepers t;
+    struct stores t;
     struct memfiles *files = &t.nodes[0].files;
     struct reader r = reader_of(slice_of(data, size));
     bool is_touched = false; /* a file was changed behind the keeper's back */
-    keepers_init(&t, 150);
+    stores_init(&t, 150);
     for (int i = 0; i < 3; i++)
-        keepers_publish(&t, 1, 8);
+        stores_publish(&t, 1, 8);
     for (int i = 0; i < STEPS && !r.bad && reader_left(&r) >= 4; i++)
         take_step(&t, &r, &is_touched);
     files->total_bytes = 0;
@@ -107,8 +107,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (int day = 0; memfiles_difference(files, t.state) != NULL; day++) {
         require(day < 4 * STEPS);
         t.now_ms += 86400000;
-        keepers_run(&t, 16);
+        stores_run(&t, 16);
     }
-    keepers_fini(&t);
+    stores_fini(&t);
     return 0;
 }

@@ -18,9 +18,9 @@
 
 #include <string.h>
 
-#define APPEND_HEAD       48
+#define APPEND_HEADER     48
 #define APPEND_ENTRY      24
-#define CHUNK_HEAD        40
+#define CHUNK_HEADER      40
 #define MAX_BYTES         (64u << 10)
 #define FRAMES_PLUS_BYTES 256u /* of a blob, beside its body */
 
@@ -29,18 +29,18 @@ static struct rlog_entry entries[RLOG_WIRE_ENTRIES_MAX];
 static void
 fix_append(uint8_t *body, size_t size)
 {
-    if (size < APPEND_HEAD)
+    if (size < APPEND_HEADER)
         return;
     size_t count = get_u32(body + 4);
-    if (count > (size - APPEND_HEAD) / APPEND_ENTRY)
+    if (count > (size - APPEND_HEADER) / APPEND_ENTRY)
         return;
-    size_t at = APPEND_HEAD + count * APPEND_ENTRY;
+    size_t at = APPEND_HEADER + count * APPEND_ENTRY;
     for (size_t i = 0; i < count; i++) {
-        uint8_t *head = body + APPEND_HEAD + i * APPEND_ENTRY;
-        size_t payload = get_u32(head + 8);
+        uint8_t *header = body + APPEND_HEADER + i * APPEND_ENTRY;
+        size_t payload = get_u32(header + 8);
         if (payload > size - at)
             return;
-        put_u32(head + 12, crc32c(0, body + at, payload));
+        put_u32(header + 12, crc32c(0, body + at, payload));
         at += payload;
     }
 }
@@ -49,18 +49,18 @@ fix_append(uint8_t *body, size_t size)
 static void
 fix_frames(uint8_t *data, size_t size)
 {
-    while (size >= FRAME_HEAD_BYTES) {
-        uint8_t *body = data + FRAME_HEAD_BYTES;
+    while (size >= FRAME_HEADER_BYTES) {
+        uint8_t *body = data + FRAME_HEADER_BYTES;
         size_t count = get_u32(data);
-        if (count > size - FRAME_HEAD_BYTES)
+        if (count > size - FRAME_HEADER_BYTES)
             break;
         if (data[4] == RLOG_FRAME_APPEND)
             fix_append(body, count);
-        if (data[4] == RLOG_FRAME_SNAPSHOT_CHUNK && count > CHUNK_HEAD)
-            put_u32(body + 36, crc32c(0, body + CHUNK_HEAD, count - CHUNK_HEAD));
+        if (data[4] == RLOG_FRAME_SNAPSHOT_CHUNK && count > CHUNK_HEADER)
+            put_u32(body + 36, crc32c(0, body + CHUNK_HEADER, count - CHUNK_HEADER));
         put_u32(data + 8, crc32c(crc32c(0, data, 8), body, count));
         data = body + count;
-        size -= FRAME_HEAD_BYTES + count;
+        size -= FRAME_HEADER_BYTES + count;
     }
 }
 
@@ -69,13 +69,13 @@ static uint32_t
 count_frames(struct slice data, uint32_t max_bytes)
 {
     uint32_t count = 0;
-    while (data.size >= FRAME_HEAD_BYTES) {
-        const uint8_t *head = data.data;
-        size_t size = FRAME_HEAD_BYTES + (size_t)get_u32(head);
-        if (head[4] == 0 || (head[5] | head[6] | head[7]) != 0 ||
-            get_u32(head) > max_bytes || size > data.size)
+    while (data.size >= FRAME_HEADER_BYTES) {
+        const uint8_t *header = data.data;
+        size_t size = FRAME_HEADER_BYTES + (size_t)get_u32(header);
+        if (header[4] == 0 || (header[5] | header[6] | header[7]) != 0 ||
+            get_u32(header) > max_bytes || size > data.size)
             break;
-        data = slice_of(head + size, data.size - size);
+        data = slice_of(header + size, data.size - size);
         count++;
     }
     return count;
@@ -100,11 +100,11 @@ static bool
 append_again(struct blob *frame, struct bytes *out)
 {
     struct raft_append_entries m;
-    uint64_t stamp_ms;
-    if (rlog_wire_get_append(frame, &m, &stamp_ms, entries) != ST_OK)
+    uint64_t timestamp_ms;
+    if (rlog_wire_get_append(frame, &m, &timestamp_ms, entries) != ST_OK)
         return false;
     require(m.n_entries <= RLOG_WIRE_ENTRIES_MAX && m.term > 0);
-    rlog_wire_put_append(out, &m, stamp_ms, entries, m.n_entries);
+    rlog_wire_put_append(out, &m, timestamp_ms, entries, m.n_entries);
     uint64_t term = m.prev_log_term;
     for (uint32_t i = 0; i < m.n_entries; i++) {
         require(entries[i].index == m.prev_log_index + 1 + i);
@@ -120,11 +120,11 @@ static bool
 append_result_again(struct slice body, struct bytes *out)
 {
     struct raft_append_entries_result m;
-    uint64_t stamp_ms;
+    uint64_t timestamp_ms;
     uint8_t disk;
-    if (rlog_wire_get_append_result(body, &m, &stamp_ms, &disk) != ST_OK)
+    if (rlog_wire_get_append_result(body, &m, &timestamp_ms, &disk) != ST_OK)
         return false;
-    rlog_wire_put_append_result(out, &m, stamp_ms, disk);
+    rlog_wire_put_append_result(out, &m, timestamp_ms, disk);
     return true;
 }
 
@@ -269,28 +269,32 @@ add_frame(struct outcome *o, uint8_t kind, struct slice body)
 
 /* Takes a piece; in_place: what belongs to a body goes straight there. */
 static enum status
-take_piece(struct intake *in, struct slice *rest, bool in_place)
+take_chunk(struct frame_reader *in, struct slice *rest, bool in_place)
 {
     size_t room;
-    uint8_t *to = intake_room(in, &room);
+    uint8_t *to = frame_reader_space(in, &room);
     if (!in_place || room == 0)
-        return intake_take(in, rest);
+        return frame_reader_feed(in, rest);
     size_t count = rest->size < room ? rest->size : room;
     memcpy(to, rest->data, count);
-    intake_fill(in, count);
+    frame_reader_fill(in, count);
     *rest = slice_of(rest->data + count, rest->size - count);
     return ST_OK;
 }
 
 static enum status
-take_frames(struct intake *in, struct slice rest, bool in_place, struct outcome *o)
+take_frames(struct frame_reader *in,
+            struct slice rest,
+            bool in_place,
+            struct outcome *o)
 {
     enum status status = ST_OK;
     while (status == ST_OK && rest.size > 0) {
-        status = take_piece(in, &rest, in_place);
+        status = take_chunk(in, &rest, in_place);
         uint8_t kind = 0;
         struct blob *body = NULL;
-        while (status == ST_OK && (status = intake_next(in, &kind, &body)) == ST_OK) {
+        while (status == ST_OK &&
+               (status = frame_reader_next(in, &kind, &body)) == ST_OK) {
             require(kind != 0 && body->size <= in->max_bytes);
             add_frame(o, kind, blob_slice(body));
             check_body(kind, body);
@@ -303,21 +307,21 @@ take_frames(struct intake *in, struct slice rest, bool in_place, struct outcome 
 }
 
 static struct outcome
-take_all(struct slice data, uint32_t max_bytes, size_t piece, bool in_place)
+take_all(struct slice data, uint32_t max_bytes, size_t chunk, bool in_place)
 {
     struct outcome o = {0, 0, ST_OK};
-    struct intake in;
+    struct frame_reader in;
     size_t before = allocated_bytes();
-    intake_init(&in, max_bytes);
-    for (size_t at = 0; at < data.size && o.status == ST_OK; at += piece) {
-        size_t count = data.size - at < piece ? data.size - at : piece;
+    frame_reader_init(&in, max_bytes);
+    for (size_t at = 0; at < data.size && o.status == ST_OK; at += chunk) {
+        size_t count = data.size - at < chunk ? data.size - at : chunk;
         uint8_t *copy = mem_alloc(count); /* exact, for the address sanitizer */
         memcpy(copy, data.data + at, count);
         o.status = take_frames(&in, slice_of(copy, count), in_place, &o);
         mem_free(copy);
         require(allocated_bytes() <= before + max_bytes + FRAMES_PLUS_BYTES);
     }
-    intake_fini(&in);
+    frame_reader_fini(&in);
     require(allocated_bytes() <= before);
     return o;
 }
@@ -328,22 +332,22 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (size < 1)
         return 0;
     uint32_t max_bytes = (data[0] & 2) != 0 ? FRAME_HELLO_BYTES_MAX : MAX_BYTES;
-    size_t piece = (size_t)(data[0] >> 2) + 1;
+    size_t chunk = (size_t)(data[0] >> 2) + 1;
     struct bytes in = {0};
     bytes_put(&in, data + 1, size - 1);
     if ((data[0] & 1) != 0)
         fix_frames(in.data, in.size);
     struct slice frames = slice_of(in.data, in.size);
-    struct outcome whole = take_all(frames, max_bytes, size, false);
-    struct outcome cut = take_all(frames, max_bytes, piece, false);
-    struct outcome placed = take_all(frames, max_bytes, piece, true);
+    struct outcome complete = take_all(frames, max_bytes, size, false);
+    struct outcome cut = take_all(frames, max_bytes, chunk, false);
+    struct outcome placed = take_all(frames, max_bytes, chunk, true);
     if ((data[0] & 1) != 0)
-        require(whole.frames == count_frames(frames, max_bytes));
-    require(whole.crc == cut.crc && whole.frames == cut.frames);
-    require(whole.crc == placed.crc && whole.frames == placed.frames);
-    require(whole.status == cut.status && whole.status == placed.status);
-    require(whole.status == ST_OK || whole.status == ST_INVALID ||
-            whole.status == ST_RANGE || whole.status == ST_CORRUPT);
+        require(complete.frames == count_frames(frames, max_bytes));
+    require(complete.crc == cut.crc && complete.frames == cut.frames);
+    require(complete.crc == placed.crc && complete.frames == placed.frames);
+    require(complete.status == cut.status && complete.status == placed.status);
+    require(complete.status == ST_OK || complete.status == ST_INVALID ||
+            complete.status == ST_RANGE || complete.status == ST_CORRUPT);
     bytes_fini(&in);
     return 0;
 }

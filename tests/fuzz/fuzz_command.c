@@ -16,7 +16,7 @@
 static void
 done_cb(void *ctx, struct command *command)
 {
-    unsigned code = remote_code(command);
+    unsigned code = json_request_code(command);
     (void)ctx;
     require(code == 0 || code == FAILURE_COMMAND || code == FAILURE_ARGUMENT);
     require((code == 0) == (command->text.size == 0));
@@ -31,16 +31,16 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (!utf8_is_valid(slice_of(data, size)))
         return 0;
     struct command *command = command_new(&node, done_cb, NULL);
-    if (!remote_read(command, slice_of(data, size)))
+    if (!json_request_read(command, slice_of(data, size)))
         return 0;
-    require(command_place(command) == COMMAND_BY_RIGHT);
+    require(command_routing(command) == COMMAND_BY_PERMISSION);
     for (size_t i = 0; i < command->argc; i++) {
         uint64_t ms = 0;
         require(utf8_is_valid(slice_from_text(command->argv[i])));
         require(calendar_parse(command->argv[i], NOW_MS, &ms) != ST_OK ||
                 ms < UINT64_C(1) << 48);
     }
-    if (command_read_args(command, ~(unsigned)COMMAND_NO_WORD, &args))
+    if (command_read_args(command, ~(unsigned)COMMAND_NO_POSITIONAL, &args))
         command_done(command);
     return 0;
 }

@@ -76,13 +76,13 @@ put_config(struct bytes *out, const struct config *c)
     put_listen(out, "sqs-listen", &c->sqs_listen);
     put_listen(out, "sqs-tls-listen", &c->sqs_tls_listen);
     put_listen(out, "admin-listen", &c->admin_listen);
-    put_text(out, "allow-plaintext", c->allow_plain ? "yes" : "no");
+    put_text(out, "allow-plaintext", c->allow_plaintext ? "yes" : "no");
     put_text(out, "sqs-cors-origin", c->sqs_cors_origin);
     put_text(out, "cluster-listen", c->cluster_listen);
     put_text(out, "metrics-listen", c->metrics_listen);
     put_text(out, "control-socket", c->control_socket);
-    put_text(out, "tls-cert", c->client_cert);
-    put_text(out, "tls-key", c->client_key);
+    put_text(out, "tls-cert", c->tls_cert);
+    put_text(out, "tls-key", c->tls_key);
     put_text(out, "cluster-ca", c->cluster_ca);
     put_text(out, "cluster-cert", c->cluster_cert);
     put_text(out, "cluster-key", c->cluster_key);

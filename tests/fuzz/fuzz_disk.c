@@ -71,16 +71,17 @@ check_entries(const struct disk_scan *s, const struct bytes *segments)
     uint64_t term = 0;
     for (uint64_t i = 0; i < s->count; i++) {
         const struct disk_scan_entry *e = &s->entries[i];
-        const struct bytes *b = &segments[e->place.segment - 1];
-        struct record_head h;
-        require(e->place.segment >= 1 && e->place.segment <= files);
-        require(e->place.offset + RECORD_HEAD_BYTES + e->place.size <= b->size);
+        const struct bytes *b = &segments[e->location.segment - 1];
+        struct record_header h;
+        require(e->location.segment >= 1 && e->location.segment <= files);
+        require(e->location.offset + DISK_RECORD_HEADER_BYTES + e->location.size <=
+                b->size);
         uint64_t salt = get_u64(b->data + 24);
-        const uint8_t *at = b->data + e->place.offset;
-        require(record_head_get(at, salt, &h));
+        const uint8_t *at = b->data + e->location.offset;
+        require(record_header_get(at, salt, &h));
         require(h.index == s->first + i && h.term == e->term && h.type == e->type);
-        require(h.size == e->place.size && h.is_sync == e->is_sync);
-        require(crc32c(0, at + RECORD_HEAD_BYTES, h.size) == h.crc);
+        require(h.size == e->location.size && h.is_sync == e->is_sync);
+        require(crc32c(0, at + DISK_RECORD_HEADER_BYTES, h.size) == h.crc);
         require(h.term >= term && h.number <= s->number);
         term = h.term;
     }
@@ -108,25 +109,25 @@ scan(const struct bytes *segments, uint32_t count, struct disk_scan *ret_scan)
 static void
 fix_segment(struct bytes *b, uint64_t number)
 {
-    if (b->size < SEGMENT_HEAD_BYTES)
+    if (b->size < SEGMENT_HEADER_BYTES)
         return;
-    struct segment_head head = {.number = number,
-                                .salt = get_u64(b->data + 24),
-                                .cluster = MAKER_CLUSTER,
-                                .node_id = MAKER_NODE};
-    segment_head_put(b->data, &head);
-    size_t at = SEGMENT_HEAD_BYTES;
-    while (at + RECORD_HEAD_BYTES <= b->size) {
+    struct segment_header header = {.number = number,
+                                    .salt = get_u64(b->data + 24),
+                                    .cluster = MAKER_CLUSTER,
+                                    .node_id = MAKER_NODE};
+    segment_header_put(b->data, &header);
+    size_t at = SEGMENT_HEADER_BYTES;
+    while (at + DISK_RECORD_HEADER_BYTES <= b->size) {
         uint8_t *record = b->data + at;
         uint8_t salt[8];
-        size_t left = b->size - at - RECORD_HEAD_BYTES;
+        size_t left = b->size - at - DISK_RECORD_HEADER_BYTES;
         size_t size = get_u32(record + 4);
         if (size > left)
             break;
-        put_u64(salt, head.salt);
-        put_u32(record + 8, crc32c(0, record + RECORD_HEAD_BYTES, size));
+        put_u64(salt, header.salt);
+        put_u32(record + 8, crc32c(0, record + DISK_RECORD_HEADER_BYTES, size));
         uint32_t crc = crc32c(0, salt, sizeof salt);
-        put_u32(record, crc32c(crc, record + 4, RECORD_HEAD_BYTES - 4));
+        put_u32(record, crc32c(crc, record + 4, DISK_RECORD_HEADER_BYTES - 4));
         at += record_bytes(size);
     }
 }
@@ -158,19 +159,20 @@ check_found(const struct disk_scan *found, const struct logmaker *m, uint32_t co
         require(found->count == 0);
         return;
     }
-    const struct record_head *last = &m->records[count - 1].head;
+    const struct record_header *last = &m->records[count - 1].header;
     require(found->first + found->count - 1 == last->index);
     for (uint32_t i = 0; i < count; i++) {
         const struct made_record *made = &m->records[i];
         bool is_replaced = false;
         for (uint32_t j = i + 1; j < count; j++)
-            is_replaced = is_replaced || m->records[j].head.index <= made->head.index;
+            is_replaced =
+                is_replaced || m->records[j].header.index <= made->header.index;
         if (is_replaced)
             continue;
         const struct disk_scan_entry *e =
-            &found->entries[made->head.index - found->first];
-        require(e->place.segment == made->segment + 1);
-        require(e->place.offset == made->offset && e->term == made->head.term);
+            &found->entries[made->header.index - found->first];
+        require(e->location.segment == made->segment + 1);
+        require(e->location.offset == made->offset && e->term == made->header.term);
     }
 }
 
@@ -237,32 +239,32 @@ boot_again(const uint8_t *in, uint8_t *out)
 static enum status
 segment_again(const uint8_t *in, uint8_t *out)
 {
-    struct segment_head h;
-    enum status status = segment_head_get(in, &h);
+    struct segment_header h;
+    enum status status = segment_header_get(in, &h);
     if (status == ST_OK)
-        segment_head_put(out, &h);
+        segment_header_put(out, &h);
     return status;
 }
 
 static enum status
-image_again(const uint8_t *in, uint8_t *out)
+snapshot_again(const uint8_t *in, uint8_t *out)
 {
     struct rlog_snapshot_meta m;
     uint64_t cluster;
-    enum status status = image_head_get(in, &m, &cluster);
+    enum status status = snapshot_header_get(in, &m, &cluster);
     if (status == ST_OK)
-        image_head_put(out, &m, cluster);
+        snapshot_header_put(out, &m, cluster);
     return status;
 }
 
 static enum status
 record_again(const uint8_t *in, uint8_t *out)
 {
-    struct record_head h;
-    if (!record_head_get(in, 5, &h))
+    struct record_header h;
+    if (!record_header_get(in, 5, &h))
         return ST_CORRUPT;
     require(h.size <= LIMIT_ENTRY_BYTES);
-    record_head_put(out, &h, 5);
+    record_header_put(out, &h, 5);
     return ST_OK;
 }
 
@@ -279,9 +281,9 @@ check_format(struct reader *r, bool is_fixed)
     } formats[FORMATS] = {
         {META_BYTES, "HFMETADT", meta_again, 16, 65},
         {BOOT_BYTES, "HFBOOTID", boot_again, 24, 32},
-        {SEGMENT_HEAD_BYTES, "HFSEGMNT", segment_again, 16, 48},
-        {IMAGE_HEAD_BYTES, "HFSNAPSH", image_again, 12, 28},
-        {RECORD_HEAD_BYTES, NULL, record_again, 16, 48},
+        {SEGMENT_HEADER_BYTES, "HFSEGMNT", segment_again, 16, 48},
+        {SNAPSHOT_FILE_HEADER_BYTES, "HFSNAPSH", snapshot_again, 12, 28},
+        {DISK_RECORD_HEADER_BYTES, NULL, record_again, 16, 48},
     };
     unsigned kind = read_u8(r) % FORMATS;
     size_t size = formats[kind].size;

@@ -8,19 +8,19 @@
 #include "tests/unit/protocol/sockets.h"
 
 static void
-answer_all(struct sockets *s)
+reply_all(struct sockets *s)
 {
     struct request *r;
     while ((r = sockets_next(s)) != NULL) {
-        require(r->parcel.conn == s->stream.number);
+        require(r->rpc.conn == s->stream.number);
         r->reply.code = r->code;
-        if (r->parcel.kind == PARCEL_LOGOUT && r->code == 0)
+        if (r->rpc.kind == RPC_LOGOUT && r->code == 0)
             r->reply.after = AFTER_LOGOUT;
         else if (r->ends)
             r->reply.after = AFTER_CLOSE;
-        sockets_give(s, &r->parcel);
+        sockets_give(s, &r->rpc);
     }
-    require(s->stream.unanswered_requests == 0 && s->stream.unanswered_bytes == 0);
+    require(s->stream.pending_requests == 0 && s->stream.pending_bytes == 0);
 }
 
 int
@@ -32,21 +32,21 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct sockets s;
     struct bytes out = {0};
     sockets_open(&s, websocket_protocol(), &options);
-    bool goes_on = true;
+    bool continues = true;
     if (data[0] == 1)
-        goes_on = sockets_take(
+        continues = sockets_take(
             &s,
             slice_from_text("GET / HTTP/1.1\r\nHost: localhost\r\nUpgrade: "
                             "websocket\r\nConnection: Upgrade\r\n"
                             "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: "
                             "dGhlIHNhbXBsZSBub25jZQ==\r\n"
                             "Sec-WebSocket-Extensions: permessage-deflate\r\n\r\n"));
-    require(goes_on);
+    require(continues);
     size_t step = data[1] + 1u;
-    for (size_t at = 2; at < size && goes_on; at += step) {
-        goes_on =
+    for (size_t at = 2; at < size && continues; at += step) {
+        continues =
             sockets_take(&s, slice_of(data + at, size - at < step ? size - at : step));
-        answer_all(&s);
+        reply_all(&s);
         bytes_clear(&out);
         sockets_read(&s, &out);
     }

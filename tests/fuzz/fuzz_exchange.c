@@ -11,8 +11,8 @@
 
 #include <string.h>
 
-#define MOST_BYTES 16384
-#define CONTINUE   "HTTP/1.1 100 Continue\r\n\r\n"
+#define MAX_BYTES 16384
+#define CONTINUE  "HTTP/1.1 100 Continue\r\n\r\n"
 
 static bool
 is_for(const struct http_request *r)
@@ -21,7 +21,7 @@ is_for(const struct http_request *r)
 }
 
 /* Says what it was asked, so that outputs can be compared. */
-static struct call *
+static struct api_request *
 ask(struct http_exchange *x)
 {
     const struct http_request *r = x->request;
@@ -33,8 +33,8 @@ ask(struct http_exchange *x)
     require(r->header_count <= LIMIT_HTTP_HEADERS);
     require(r->body.size <= LIMIT_HTTP_BODY_BYTES);
     if (r->path.size > 1 && r->path.data[1] == 'c') {
-        bytes_put_slice(&x->notes, r->body);
-        return call_new(CALL_PEEK, x->conn, slice_of("q", 1), 1);
+        bytes_put_slice(&x->saved_state, r->body);
+        return api_request_new(API_PEEK, x->conn, slice_of("q", 1), 1);
     }
     x->response.status = 200;
     bytes_put_slice(body, r->method);
@@ -53,11 +53,11 @@ ask(struct http_exchange *x)
 }
 
 static void
-answer(struct http_exchange *x, struct call *call)
+reply(struct http_exchange *x, struct api_request *api_request)
 {
-    (void)call;
+    (void)api_request;
     x->response.status = 200;
-    bytes_put(&x->response.body, x->notes.data, x->notes.size);
+    bytes_put(&x->response.body, x->saved_state.data, x->saved_state.size);
 }
 
 static void
@@ -66,19 +66,22 @@ refuse(struct http_exchange *x)
     bytes_put_text(&x->response.body, "refused");
 }
 
-static const struct http_door door = {
-    .name = "fuzz", .is_for = is_for, .ask = ask, .answer = answer, .refuse = refuse};
-static const struct http_door *const doors[] = {&door};
+static const struct http_handler protocol = {.name = "fuzz",
+                                             .is_for = is_for,
+                                             .build_request = ask,
+                                             .build_response = reply,
+                                             .refuse = refuse};
+static const struct http_handler *const protocols[] = {&protocol};
 
 /* Calls come back at once. */
 static void
-answer_calls(struct http_conn *c, struct http_io *io)
+reply_calls(struct http_conn *c, struct http_io *io)
 {
     while (io->to_core->first != NULL) {
-        struct parcel *parcel = (struct parcel *)(void *)io->to_core->first;
-        require(parcel->kind == PARCEL_CALL && parcel->mail.next == NULL);
-        *io->to_core = (struct mail_chain){NULL, NULL};
-        http_conn_deliver(c, parcel, io);
+        struct rpc_msg *rpc = (struct rpc_msg *)(void *)io->to_core->first;
+        require(rpc->kind == RPC_API_REQUEST && rpc->mail.next == NULL);
+        *io->to_core = (struct mail_list){NULL, NULL};
+        http_conn_deliver(c, rpc, io);
     }
 }
 
@@ -89,31 +92,31 @@ take_all(struct http_conn *c, struct bytes *input, struct http_io *io)
     size_t used;
     bool was_waiting;
     do {
-        used = http_conn_take(c, slice_of(input->data, input->size), io);
+        used = http_conn_parse(c, slice_of(input->data, input->size), io);
         require(used <= input->size);
         input->size -= used;
         if (used > 0)
             memmove(input->data, input->data + used, input->size);
         was_waiting = http_conn_is_waiting(c);
-        answer_calls(c, io);
+        reply_calls(c, io);
     } while (was_waiting);
-    require(input->size <= LIMIT_HTTP_HEAD_BYTES);
+    require(input->size <= LIMIT_HTTP_HEADER_BYTES);
 }
 
 /* All that is written, but for the leave to go on: that depends on what has come. */
 static void
-run(struct slice data, size_t piece, struct bytes *ret_out)
+run(struct slice data, size_t chunk, struct bytes *ret_out)
 {
-    struct http_site site;
+    struct http_context site;
     struct bytes out = {0};
     struct bytes input = {0};
-    struct mail_chain to_core = {NULL, NULL};
+    struct mail_list to_core = {NULL, NULL};
     struct http_io io = {.now_ms = 1, .wall_ms = 1, .out = &out, .to_core = &to_core};
-    http_site_init(&site, doors, 1, NULL, 1);
+    http_context_init(&site, protocols, 1, NULL, 1);
     struct http_conn *c = http_conn_new(&site, 1, false, 1);
     require(c != NULL);
     while (data.size > 0) {
-        size_t size = data.size < piece ? data.size : piece;
+        size_t size = data.size < chunk ? data.size : chunk;
         bytes_put(&input, data.data, size);
         take_all(c, &input, &io);
         data = slice_of(data.data + size, data.size - size);
@@ -126,8 +129,8 @@ run(struct slice data, size_t piece, struct bytes *ret_out)
         bytes_clear(&out);
     }
     http_conn_close(c, &io);
-    require(to_core.first == NULL && site.asked_bytes == 0);
-    http_site_fini(&site);
+    require(to_core.first == NULL && site.pending_bytes == 0);
+    http_context_fini(&site);
     bytes_fini(&out);
     bytes_fini(&input);
 }
@@ -135,16 +138,16 @@ run(struct slice data, size_t piece, struct bytes *ret_out)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct bytes whole = {0};
-    struct bytes pieces = {0};
-    if (size == 0 || size > MOST_BYTES)
+    struct bytes complete = {0};
+    struct bytes chunks = {0};
+    if (size == 0 || size > MAX_BYTES)
         return 0;
     struct slice bytes = slice_of(data + 1, size - 1);
-    run(bytes, size, &whole);
-    run(bytes, data[0] == 0 ? size : data[0], &pieces);
-    require(slice_equal(slice_of(whole.data, whole.size),
-                        slice_of(pieces.data, pieces.size)));
-    bytes_fini(&whole);
-    bytes_fini(&pieces);
+    run(bytes, size, &complete);
+    run(bytes, data[0] == 0 ? size : data[0], &chunks);
+    require(slice_equal(slice_of(complete.data, complete.size),
+                        slice_of(chunks.data, chunks.size)));
+    bytes_fini(&complete);
+    bytes_fini(&chunks);
     return 0;
 }

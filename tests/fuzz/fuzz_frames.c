@@ -36,11 +36,11 @@ check_echo(const struct ws_event *event)
     ws_encode_end_deflate(&out, at, event->opcode, codec,
                           (uint8_t)(9 + message.size % 7));
     uint8_t length = out.data[1];
-    size_t head = length < 126 ? 2 : length == 126 ? 4 : 10;
-    bytes_put(&in, out.data, head);
+    size_t header = length < 126 ? 2 : length == 126 ? 4 : 10;
+    bytes_put(&in, out.data, header);
     in.data[1] |= 0x80;
     bytes_put(&in, "\0\0\0\0", 4);
-    bytes_put(&in, out.data + head, out.size - head);
+    bytes_put(&in, out.data + header, out.size - header);
     ws_decoder_init(&d, true);
     struct ws_event back = ws_decode(&d, codec, in.data, in.size, 1 << 20, &used);
     require(back.kind == WS_EVENT_MESSAGE && back.opcode == event->opcode);
@@ -55,10 +55,10 @@ check_echo(const struct ws_event *event)
 static void
 add_event(struct outcome *o, const struct ws_event *event, size_t max_bytes)
 {
-    uint32_t head[3] = {(uint32_t)event->kind, (uint32_t)event->opcode,
-                        event->close_code};
+    uint32_t header[3] = {(uint32_t)event->kind, (uint32_t)event->opcode,
+                          event->close_code};
     o->events++;
-    o->crc = crc32c(o->crc, head, sizeof(head));
+    o->crc = crc32c(o->crc, header, sizeof(header));
     if (event->payload.size > 0)
         o->crc = crc32c(o->crc, event->payload.data, event->payload.size);
     if (event->kind != WS_EVENT_MESSAGE)
@@ -72,14 +72,14 @@ decode(const uint8_t *data,
        size_t size,
        bool may_compress,
        size_t max_bytes,
-       size_t piece,
+       size_t chunk,
        bool with_echo)
 {
     struct outcome o = {0, 0, false};
     struct ws_decoder d;
     ws_decoder_init(&d, may_compress);
-    for (size_t at = 0; at < size; at += piece) {
-        size_t count = size - at < piece ? size - at : piece;
+    for (size_t at = 0; at < size; at += chunk) {
+        size_t count = size - at < chunk ? size - at : chunk;
         uint8_t *copy = mem_alloc(count);
         memcpy(copy, data + at, count);
         struct ws_event event;
@@ -111,12 +111,12 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         codec = ws_codec_new();
     bool may_compress = (data[0] & 1) != 0;
     size_t max_bytes = (data[0] & 2) != 0 ? 1024 : 65536;
-    size_t piece = (size_t)(data[0] >> 2) + 1;
-    struct outcome whole =
+    size_t chunk = (size_t)(data[0] >> 2) + 1;
+    struct outcome complete =
         decode(data + 1, size - 1, may_compress, max_bytes, size, true);
     struct outcome cut =
-        decode(data + 1, size - 1, may_compress, max_bytes, piece, false);
-    require(whole.crc == cut.crc && whole.events == cut.events);
-    require(whole.is_within == cut.is_within);
+        decode(data + 1, size - 1, may_compress, max_bytes, chunk, false);
+    require(complete.crc == cut.crc && complete.events == cut.events);
+    require(complete.is_within == cut.is_within);
     return 0;
 }

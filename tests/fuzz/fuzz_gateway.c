@@ -19,12 +19,12 @@
 static void
 check_up(struct slice items)
 {
-    struct item_reader reader = item_reader_of(items);
-    struct item item;
-    while (item_next(&reader, &item)) {
-        struct parcel *parcel = item_get_up(&item);
-        require(parcel == NULL || travels_up(parcel));
-        parcel_free(parcel);
+    struct encoded_reader reader = encoded_reader_of(items);
+    struct encoded_msg item;
+    while (encoded_next(&reader, &item)) {
+        struct rpc_msg *rpc = decode_request(&item);
+        require(rpc == NULL || travels_up(rpc));
+        rpc_free(rpc);
     }
 }
 
@@ -35,34 +35,33 @@ find_cb(void *ctx, const struct uuid *id)
     return (struct codec_message){id->b[0] % 2 == 0 ? ctx : NULL, &fields};
 }
 
-static struct parcel *
-asked_new(enum parcel_kind kind, uint64_t conn, enum call_verb verb)
+static struct rpc_msg *
+asked_new(enum rpc_kind kind, uint64_t conn, enum api_operation verb)
 {
-    if (kind != PARCEL_CALL)
-        return &request_new(kind, conn, slice_of(NULL, 0))->parcel;
-    return &call_new(verb, conn, slice_from_text("demo"), 2)->parcel;
+    if (kind != RPC_API_REQUEST)
+        return &request_new(kind, conn, slice_of(NULL, 0))->rpc;
+    return &api_request_new(verb, conn, slice_from_text("demo"), 2)->rpc;
 }
 
 static void
-check_down(struct slice items, enum call_verb verb)
+check_down(struct slice items, enum api_operation verb)
 {
     struct codec_words words = {0};
     struct blob *body = blob_copy(slice_from_text("body"));
     struct codec c = {.words = &words, .find_cb = find_cb, .ctx = body};
-    struct item_reader reader = item_reader_of(items);
-    struct item item;
-    while (item_next(&reader, &item)) {
-        struct parcel *parcel = NULL;
-        if (parcel_is_asked(item.kind)) {
-            parcel = asked_new(item.kind, item.conn, verb);
-            enum status st = item_get_answer(&c, &item, parcel);
-            require(item_get_answer(&c, &item, parcel) == st);
-        } else if (item_get_news(&c, &item, &parcel) == ST_OK &&
-                   item.kind == PARCEL_DELIVERY) {
-            const struct delivery *d = CONTAINER_OF(parcel, struct delivery, parcel);
+    struct encoded_reader reader = encoded_reader_of(items);
+    struct encoded_msg item;
+    while (encoded_next(&reader, &item)) {
+        struct rpc_msg *rpc = NULL;
+        if (rpc_is_request(item.kind)) {
+            rpc = asked_new(item.kind, item.conn, verb);
+            enum status st = decode_reply(&c, &item, rpc);
+            require(decode_reply(&c, &item, rpc) == st);
+        } else if (decode_push(&c, &item, &rpc) == ST_OK && item.kind == RPC_DELIVERY) {
+            const struct delivery *d = CONTAINER_OF(rpc, struct delivery, rpc);
             require(d->body->size >= message_fields_blob_bytes(&d->fields));
         }
-        parcel_free(parcel);
+        rpc_free(rpc);
     }
     blob_put(c.last_body);
     blob_put(body);
@@ -71,9 +70,9 @@ check_down(struct slice items, enum call_verb verb)
 static void
 send_cb(void *ctx, uint64_t peer, const struct rlog_frame *frame)
 {
-    struct gateway_head head;
+    struct gateway_header header;
     (void)ctx;
-    require(peer == LEADER && gateway_frame_read(frame->head, &head) == ST_OK);
+    require(peer == LEADER && gateway_frame_read(frame->header, &header) == ST_OK);
 }
 
 static void
@@ -90,68 +89,68 @@ static struct gateway *
 gateway_with_clients(struct state *state)
 {
     const struct gateway_options options = {1, 1, 1000, {send_cb, event_cb, NULL}};
-    const struct gateway_head welcome = {GATEWAY_WELCOME, 1, 1,
-                                         .nonce = options.id + 2};
+    const struct gateway_header welcome = {GATEWAY_WELCOME, 1, 1,
+                                           .nonce = options.id + 2};
     const struct gateway_view view = {.leader = LEADER};
     state->epoch_floor_ms = 1;
     state->epoch_leader = LEADER;
     struct gateway *g = gateway_new(&options, state);
-    gateway_turn(g, view, 1);
+    gateway_tick(g, view, 1);
     require(gateway_receive(g, LEADER, &welcome, NULL, 1) == ST_OK);
-    gateway_turn(g, view, 1);
+    gateway_tick(g, view, 1);
     for (uint64_t conn = 1; conn <= CLIENTS; conn++) {
-        struct parcel *parcel =
-            asked_new(conn < CLIENTS ? PARCEL_LOGIN : PARCEL_CALL, conn, CALL_RECEIVE);
+        struct rpc_msg *rpc =
+            asked_new(conn < CLIENTS ? RPC_LOGIN : RPC_API_REQUEST, conn, API_RECEIVE);
         if (conn == 1)
-            CONTAINER_OF(parcel, struct request, parcel)->login->publish.body =
+            CONTAINER_OF(rpc, struct request, rpc)->login->publish.body =
                 blob_copy(slice_from_text("a body that is lent"));
-        gateway_handle(g, parcel);
+        gateway_handle(g, rpc);
     }
-    require(gateway_status(g)->unanswered == CLIENTS);
+    require(gateway_status(g)->pending_requests == CLIENTS);
     return g;
 }
 
 static void
-turn(struct gateway *g, uint64_t now_ms, unsigned answers[CLIENTS + 1])
+turn(struct gateway *g, uint64_t now_ms, unsigned replies[CLIENTS + 1])
 {
-    struct mail_chain out = {NULL, NULL};
-    gateway_turn(g, (struct gateway_view){.leader = LEADER}, now_ms);
+    struct mail_list out = {NULL, NULL};
+    gateway_tick(g, (struct gateway_view){.leader = LEADER}, now_ms);
     gateway_flush(g, now_ms, &out);
     for (const struct mail *mail = out.first; mail != NULL; mail = mail->next) {
-        const struct parcel *parcel = (const void *)mail;
-        require(parcel->conn <= CLIENTS);
-        require(!parcel_is_asked(parcel->kind) || ++answers[parcel->conn] == 1);
+        const struct rpc_msg *rpc = (const void *)mail;
+        require(rpc->conn <= CLIENTS);
+        require(!rpc_is_request(rpc->kind) || ++replies[rpc->conn] == 1);
     }
-    parcel_chain_free(&out);
+    rpc_list_free(&out);
 }
 
 static void
 check_frames(struct gateway *g, struct state *state, struct slice frames)
 {
-    unsigned answers[CLIENTS + 1] = {0};
+    unsigned replies[CLIENTS + 1] = {0};
     struct reader r = reader_of(frames);
     uint64_t now_ms = 1;
     while (!r.bad && reader_left(&r) > 0) {
         struct blob *frame = blob_copy(read_slice(&r, read_u8(&r)));
-        struct gateway_head head;
-        if (gateway_frame_read(blob_slice(frame), &head) == ST_OK &&
-            gateway_receive(g, LEADER, &head, frame, now_ms) == ST_OK)
-            turn(g, now_ms += 20, answers);
+        struct gateway_header header;
+        if (gateway_frame_read(blob_slice(frame), &header) == ST_OK &&
+            gateway_receive(g, LEADER, &header, frame, now_ms) == ST_OK)
+            turn(g, now_ms += 20, replies);
         blob_put(frame);
     }
     state->epoch_floor_ms++;
-    turn(g, now_ms, answers);
+    turn(g, now_ms, replies);
 }
 
 static void
-check_loans(struct gateway *g, struct slice frame)
+check_body_refs(struct gateway *g, struct slice frame)
 {
-    struct blob *whole = NULL;
+    struct blob *complete = NULL;
     uint8_t kind = 0;
-    enum status st = loans_fill(g, frame, &kind, &whole);
+    enum status st = body_refs_fill(g, frame, &kind, &complete);
     require(st == ST_OK || st == ST_NOTFOUND || st == ST_INVALID);
-    require((whole != NULL) == (st == ST_OK));
-    blob_put(whole);
+    require((complete != NULL) == (st == ST_OK));
+    blob_put(complete);
 }
 
 int
@@ -163,14 +162,14 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (data[0] % 4 == 0) {
         check_up(rest);
     } else if (data[0] % 4 == 1) {
-        check_down(rest, (enum call_verb)(data[0] / 4 % (CALL_MOVE_CANCEL + 1)));
+        check_down(rest, (enum api_operation)(data[0] / 4 % (API_MOVE_CANCEL + 1)));
     } else {
         struct state *state = state_new();
         struct gateway *g = gateway_with_clients(state);
         if (data[0] % 4 == 2)
             check_frames(g, state, rest);
         else
-            check_loans(g, rest);
+            check_body_refs(g, rest);
         gateway_free(g);
         state_free(state);
     }

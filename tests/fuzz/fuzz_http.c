@@ -34,7 +34,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     size_t again = 0;
     if (http_parse(slice_of(data, size), &upgrade, &used) != HTTP_UPGRADE)
         return 0;
-    require(used >= 4 && used <= size && used <= LIMIT_HTTP_HEAD_BYTES);
+    require(used >= 4 && used <= size && used <= LIMIT_HTTP_HEADER_BYTES);
     check_upgrade(&upgrade);
     require(http_parse(slice_of(data, used), &upgrade, &again) == HTTP_UPGRADE);
     require(again == used);

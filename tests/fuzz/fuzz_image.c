@@ -39,68 +39,70 @@ static void
 fix_message(uint8_t *fields, size_t size)
 {
     size_t key_size = get_u32(fields + KEY_SIZE_AT);
-    if (key_size > size - IMAGE_MESSAGE_HEAD_BYTES)
+    if (key_size > size - SNAPSHOT_MESSAGE_HEADER_BYTES)
         return;
-    put_u32(fields + BODY_CRC_AT, crc32c(0, fields + IMAGE_MESSAGE_HEAD_BYTES,
-                                         size - IMAGE_MESSAGE_HEAD_BYTES - key_size));
+    put_u32(fields + BODY_CRC_AT,
+            crc32c(0, fields + SNAPSHOT_MESSAGE_HEADER_BYTES,
+                   size - SNAPSHOT_MESSAGE_HEADER_BYTES - key_size));
 }
 
 static void
-put_trailer(struct bytes *image, const struct image_counts *counts)
+put_trailer(struct bytes *snapshot, const struct snapshot_counts *counts)
 {
-    bytes_put_u8(image, IMAGE_TRAILER);
-    bytes_put_u32(image, 5 * 8);
-    bytes_put_u64(image, counts->queues);
-    bytes_put_u64(image, counts->sessions);
-    bytes_put_u64(image, counts->blocks);
-    bytes_put_u64(image, counts->messages);
-    bytes_put_u64(image, 0);
+    bytes_put_u8(snapshot, SNAPSHOT_TRAILER);
+    bytes_put_u32(snapshot, 5 * 8);
+    bytes_put_u64(snapshot, counts->queues);
+    bytes_put_u64(snapshot, counts->sessions);
+    bytes_put_u64(snapshot, counts->blocks);
+    bytes_put_u64(snapshot, counts->messages);
+    bytes_put_u64(snapshot, 0);
 }
 
 /* Walks the frames; what lies behind the last whole one goes when a trailer comes. */
 static void
-fix_image(struct bytes *image, bool with_bodies, bool with_trailer)
+fix_snapshot(struct bytes *snapshot, bool with_bodies, bool with_trailer)
 {
-    struct image_counts counts = {0};
-    size_t at = IMAGE_HEADER_BYTES;
-    while (at + IMAGE_FRAME_HEAD_BYTES <= image->size) {
-        size_t fields = at + IMAGE_FRAME_HEAD_BYTES;
-        size_t size = get_u32(image->data + at + 1);
-        if (size > image->size - fields)
+    struct snapshot_counts counts = {0};
+    size_t at = SNAPSHOT_HEADER_BYTES;
+    while (at + SNAPSHOT_FRAME_HEADER_BYTES <= snapshot->size) {
+        size_t fields = at + SNAPSHOT_FRAME_HEADER_BYTES;
+        size_t size = get_u32(snapshot->data + at + 1);
+        if (size > snapshot->size - fields)
             break;
-        uint8_t type = image->data[at];
-        counts.queues += type == IMAGE_QUEUE;
-        counts.sessions += type == IMAGE_SESSION;
-        counts.blocks += type == IMAGE_HISTORY;
-        counts.messages += type == IMAGE_MESSAGE || type == IMAGE_COPY;
-        if (with_bodies && type == IMAGE_MESSAGE && size >= IMAGE_MESSAGE_HEAD_BYTES)
-            fix_message(image->data + fields, size);
+        uint8_t type = snapshot->data[at];
+        counts.queues += type == SNAPSHOT_QUEUE;
+        counts.sessions += type == SNAPSHOT_SESSION;
+        counts.blocks += type == SNAPSHOT_HISTORY;
+        counts.messages += type == SNAPSHOT_MESSAGE || type == SNAPSHOT_COPY;
+        if (with_bodies && type == SNAPSHOT_MESSAGE &&
+            size >= SNAPSHOT_MESSAGE_HEADER_BYTES)
+            fix_message(snapshot->data + fields, size);
         at = fields + size;
     }
-    if (with_trailer && at <= image->size) {
-        image->size = at;
-        put_trailer(image, &counts);
+    if (with_trailer && at <= snapshot->size) {
+        snapshot->size = at;
+        put_trailer(snapshot, &counts);
     }
 }
 
 static enum status
-load(struct slice image, size_t piece_size, struct state **ret_state)
+load(struct slice snapshot, size_t chunk_size, struct state **ret_state)
 {
     size_t before = allocated_bytes();
-    struct image_loader *loader = image_loader_new();
+    struct snapshot_loader *loader = snapshot_loader_new();
     enum status fed = ST_OK;
-    for (size_t at = 0; at < image.size && fed == ST_OK; at += piece_size) {
-        size_t left = image.size - at;
-        size_t count = left < piece_size ? left : piece_size;
-        uint8_t *piece = mem_alloc(count); /* exact, for the address sanitizer */
-        memcpy(piece, image.data + at, count);
-        fed = image_loader_feed(loader, slice_of(piece, count));
+    for (size_t at = 0; at < snapshot.size && fed == ST_OK; at += chunk_size) {
+        size_t left = snapshot.size - at;
+        size_t count = left < chunk_size ? left : chunk_size;
+        uint8_t *chunk = mem_alloc(count); /* exact, for the address sanitizer */
+        memcpy(chunk, snapshot.data + at, count);
+        fed = snapshot_loader_feed(loader, slice_of(chunk, count));
         if (fed != ST_OK)
-            require(image_loader_feed(loader, slice_of(piece, count)) == fed);
-        mem_free(piece);
+            require(snapshot_loader_feed(loader, slice_of(chunk, count)) == fed);
+        mem_free(chunk);
     }
-    require(allocated_bytes() <= before + MEMORY_TIMES * image.size + MEMORY_PLUS);
-    enum status status = image_loader_finish(loader, ret_state);
+    require(allocated_bytes() <= before + MEMORY_TIMES * snapshot.size + MEMORY_PLUS);
+    enum status status = snapshot_loader_finish(loader, ret_state);
     require(fed == ST_OK || status == fed);
     require(status == ST_OK || status == ST_CORRUPT || status == ST_VERSION);
     require((status == ST_OK) == (*ret_state != NULL));
@@ -108,22 +110,22 @@ load(struct slice image, size_t piece_size, struct state **ret_state)
 }
 
 static void
-take_image(struct state *s, struct bytes *out)
+take_snapshot(struct state *s, struct bytes *out)
 {
-    struct image *image = image_begin(s);
-    struct blob *piece;
+    struct snapshot *snapshot = snapshot_begin(s);
+    struct blob *chunk;
     bytes_clear(out);
-    image_step(image, UINT32_MAX);
-    while ((piece = image_next(image)) != NULL) {
-        bytes_put_slice(out, blob_slice(piece));
-        blob_put(piece);
+    snapshot_step(snapshot, UINT32_MAX);
+    while ((chunk = snapshot_next(snapshot)) != NULL) {
+        bytes_put_slice(out, blob_slice(chunk));
+        blob_put(chunk);
     }
-    require(image_is_done(image));
-    image_end(image);
+    require(snapshot_is_done(snapshot));
+    snapshot_end(snapshot);
 }
 
 static void
-row_cb(void *ctx, const struct history_row *row)
+row_cb(void *ctx, const struct stats_history_row *row)
 {
     uint64_t *last_secs = ctx;
     require(row->at_secs >= *last_secs);
@@ -131,16 +133,16 @@ row_cb(void *ctx, const struct history_row *row)
 }
 
 static void
-check_history(const struct history *h)
+check_history(const struct stats_history *h)
 {
     uint64_t last_secs = 0;
     uint64_t last_day = UINT64_MAX;
-    for (size_t i = 0; i < history_block_count(h); i++) {
+    for (size_t i = 0; i < stats_history_block_count(h); i++) {
         struct bytes block = {0};
-        history_block_encode(h, i, &block);
+        stats_history_block_encode(h, i, &block);
         uint64_t day = get_u64(block.data);
         if (day != last_day)
-            history_day(h, day, row_cb, &last_secs);
+            stats_history_day(h, day, row_cb, &last_secs);
         last_day = day;
         bytes_fini(&block);
     }
@@ -151,15 +153,15 @@ static void
 check_life(struct state *s)
 {
     struct record record = {.type = RECORD_EPOCH, .leader = 1};
-    state_apply_record(s, &record, s->stamp_ms);
-    require_good(s);
+    state_apply_record(s, &record, s->timestamp_ms);
+    require_valid(s);
     record.type = RECORD_QUEUE_DELETE;
     while (!list_is_empty(&s->queues)) {
         record.queue =
             CONTAINER_OF(s->queues.head.prev, struct queue, in_state)->number;
-        state_apply_record(s, &record, s->stamp_ms);
+        state_apply_record(s, &record, s->timestamp_ms);
     }
-    require_good(s);
+    require_valid(s);
     require(s->queue_count == 0);
 }
 
@@ -170,18 +172,18 @@ check_state(struct state *s)
     struct bytes second = {0};
     struct state *again = NULL;
     uint64_t digest = state_digest(s);
-    require_good(s);
+    require_valid(s);
     LIST_FOREACH (node, &s->queues) {
         check_history(CONTAINER_OF(node, struct queue, in_state)->stats);
         check_history(CONTAINER_OF(node, struct queue, in_state)->usage);
     }
-    take_image(s, &first);
+    take_snapshot(s, &first);
     struct slice bytes = slice_of(first.data, first.size);
     require(load(bytes, first.size, &again) == ST_OK);
-    require_good(again);
+    require_valid(again);
     require(state_digest(again) == digest);
     require(again->applied == s->applied);
-    take_image(again, &second);
+    take_snapshot(again, &second);
     require(slice_equal(bytes, slice_of(second.data, second.size)));
     state_free(again);
     bytes_fini(&first);
@@ -194,22 +196,22 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size < 1)
         return 0;
-    struct bytes image = {0};
-    struct state *whole = NULL;
+    struct bytes snapshot = {0};
+    struct state *complete = NULL;
     struct state *cut = NULL;
-    bytes_put(&image, data + 1, size - 1);
+    bytes_put(&snapshot, data + 1, size - 1);
     is_digest_given = (data[0] & 2) != 0;
-    fix_image(&image, (data[0] & 1) != 0, is_digest_given);
-    struct slice bytes = slice_of(image.data, image.size);
-    enum status status = load(bytes, image.size, &whole);
+    fix_snapshot(&snapshot, (data[0] & 1) != 0, is_digest_given);
+    struct slice bytes = slice_of(snapshot.data, snapshot.size);
+    enum status status = load(bytes, snapshot.size, &complete);
     require(load(bytes, (size_t)(data[0] >> 2) + 1, &cut) == status);
     is_digest_given = false;
     if (status == ST_OK) {
-        require(state_digest(whole) == state_digest(cut));
-        check_state(whole);
+        require(state_digest(complete) == state_digest(cut));
+        check_state(complete);
     }
-    state_free(whole);
+    state_free(complete);
     state_free(cut);
-    bytes_fini(&image);
+    bytes_fini(&snapshot);
     return 0;
 }

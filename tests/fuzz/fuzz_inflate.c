@@ -18,7 +18,7 @@
 
 #define STREAM_BYTES (48u << 10) /* zlib's state and window */
 #define AT_BLOCK_END 128
-#define PACK_MOST    4096 /* larger ones take long */
+#define PACK_MAX     4096 /* larger ones take long */
 #define FINAL        0x80
 #define PACKED       0x40
 
@@ -35,11 +35,11 @@ inflate_byte(z_stream *z, uint8_t byte, size_t max_bytes, struct bytes *out)
     z->next_in = &byte;
     z->avail_in = 1;
     do { /* each turn gives output or takes the byte */
-        uint8_t piece[512];
-        z->next_out = piece;
-        z->avail_out = sizeof piece;
+        uint8_t chunk[512];
+        z->next_out = chunk;
+        z->avail_out = sizeof chunk;
         result = inflate(z, Z_NO_FLUSH);
-        bytes_put(out, piece, sizeof piece - z->avail_out);
+        bytes_put(out, chunk, sizeof chunk - z->avail_out);
     } while (result == Z_OK && z->avail_out == 0 && out->size <= max_bytes);
     return result;
 }
@@ -184,7 +184,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (expected == ST_OK && out.size > 0) {
         check_limit(packed, out.size, ST_OK, out.size);
         check_limit(packed, out.size - 1, ST_RANGE, 0);
-        if (out.size <= PACK_MOST)
+        if (out.size <= PACK_MAX)
             check_pack(message, (uint8_t)(9 + size % 7));
     }
     check_frames(packed, (size_t)data[1] + 1, max_bytes, expected, message);

@@ -21,18 +21,18 @@
 
 #include <string.h>
 
-#define RECORD_HEAD        5  /* type, size */
-#define PUBLISH_HEAD_BYTES 56 /* later fields, key and body are after it */
-#define STEP_MS            7
-#define RECORDS_MAX        256
+#define RECORD_HEADER        5  /* type, size */
+#define PUBLISH_HEADER_BYTES 56 /* later fields, key and body are after it */
+#define STEP_MS              7
+#define RECORDS_MAX          256
 
 struct run {
     struct fit leader; /* has the journal */
     struct fit follower;
-    struct journal *journal;
+    struct undo_log *undo_log;
     struct bytes entry;
     uint64_t index;
-    uint64_t stamp_ms;
+    uint64_t timestamp_ms;
     uint64_t digest; /* of both, before the entry */
     bool is_heir;    /* the entry has an EPOCH of the follower's own */
 };
@@ -41,36 +41,36 @@ static void
 fix_publish(uint8_t *fields, size_t size, bool with_body)
 {
     size_t body_size = get_u32(fields + 44);
-    if (size - PUBLISH_HEAD_BYTES < body_size)
+    if (size - PUBLISH_HEADER_BYTES < body_size)
         return;
     if (with_body)
         put_u32(fields + 48, crc32c(0, fields + size - body_size, body_size));
     uint32_t crc = crc32c(0, fields, 52);
-    put_u32(fields + 52, crc32c(crc, fields + PUBLISH_HEAD_BYTES,
-                                size - PUBLISH_HEAD_BYTES - body_size));
+    put_u32(fields + 52, crc32c(crc, fields + PUBLISH_HEADER_BYTES,
+                                size - PUBLISH_HEADER_BYTES - body_size));
 }
 
 static void
 fix_entry(uint8_t *entry, size_t size, bool with_bodies)
 {
-    size_t at = RECORD_HEADER_BYTES;
-    while (at + RECORD_HEAD <= size) {
-        size_t fields = at + RECORD_HEAD;
+    size_t at = ENTRY_HEADER_BYTES;
+    while (at + RECORD_HEADER <= size) {
+        size_t fields = at + RECORD_HEADER;
         size_t left = size - fields;
         size_t count = get_u32(entry + at + 1);
         if (count > left)
             break;
-        if (entry[at] == RECORD_PUBLISH && count >= PUBLISH_HEAD_BYTES)
+        if (entry[at] == RECORD_PUBLISH && count >= PUBLISH_HEADER_BYTES)
             fix_publish(entry + fields, count, with_bodies);
         at = fields + count;
     }
 }
 
 static bool
-lies_within(struct slice part, struct slice whole)
+lies_within(struct slice lq, struct slice complete)
 {
-    return part.size == 0 ||
-           (part.data >= whole.data && part.data + part.size <= slice_end(whole));
+    return lq.size == 0 ||
+           (lq.data >= complete.data && lq.data + lq.size <= slice_end(complete));
 }
 
 /* Decodes it all; when it is an entry, the same bytes come out again. True when it is
@@ -86,14 +86,14 @@ check_decoding(struct slice entry)
         !entry_has_skipped(entry); /* A skipped record decodes as a NOOP. */
     enum status status = entry_open(&reader, entry);
     if (status == ST_OK)
-        entry_begin(&again, reader.stamp_ms);
+        entry_begin(&again, reader.timestamp_ms);
     if (status == ST_OK && reader.is_sync)
         entry_set_sync(&again);
     while (status == ST_OK && (status = entry_next(&reader, &record)) == ST_OK) {
         if (record.type == RECORD_PUBLISH) {
             const struct record_publish *p = &record.publish;
             require(lies_within(p->key, entry) && lies_within(p->body, entry));
-            can_encode = can_encode && record_publish_is_whole(p);
+            can_encode = can_encode && record_publish_is_intact(p);
         }
         if (can_encode)
             entry_add(&again, &record);
@@ -139,18 +139,18 @@ check_salvage(uint8_t *entry, size_t size, size_t at)
 }
 
 static void
-begin_entry(struct run *run)
+begin_entry(struct run *task)
 {
-    run->stamp_ms += STEP_MS;
-    run->index += 2;
-    bytes_clear(&run->entry);
-    entry_begin(&run->entry, run->stamp_ms);
+    task->timestamp_ms += STEP_MS;
+    task->index += 2;
+    bytes_clear(&task->entry);
+    entry_begin(&task->entry, task->timestamp_ms);
 }
 
 static void
 check_state(const struct state *s, uint64_t digest)
 {
-    require_good(s);
+    require_valid(s);
     require(state_digest(s) == digest);
 }
 
@@ -168,38 +168,38 @@ has_volatile(const struct state *s)
 /* What was passed on is for the next EPOCH, when that is the follower's own, and for
  * nobody else. */
 static void
-check_volatile(struct run *run)
+check_volatile(struct run *task)
 {
-    struct state *s = run->follower.state;
-    require(run->is_heir || s->has_passed_on || !has_volatile(s));
-    if (!s->has_passed_on)
+    struct state *s = task->follower.state;
+    require(task->is_heir || s->has_transferred || !has_volatile(s));
+    if (!s->has_transferred)
         state_drop_volatile(s); /* as a leader that loses its leadership */
-    check_state(s, run->digest);
-    run->is_heir = false;
+    check_state(s, task->digest);
+    task->is_heir = false;
 }
 
 /* The leader has done what is in the entry. It takes it back, and then does it again as
  * the follower does, from the bytes. */
 static void
-end_entry(struct run *run)
+end_entry(struct run *task)
 {
-    struct state *leader = run->leader.state;
-    struct slice entry = slice_of(run->entry.data, run->entry.size);
+    struct state *leader = task->leader.state;
+    struct slice entry = slice_of(task->entry.data, task->entry.size);
     uint64_t applied = leader->applied;
-    journal_mark(leader, run->index, run->stamp_ms);
+    undo_log_mark(leader, task->index, task->timestamp_ms);
     uint64_t digest = state_digest(leader);
     check_state(leader, digest);
-    journal_rollback(leader);
-    check_state(leader, run->digest);
+    undo_log_rollback(leader);
+    check_state(leader, task->digest);
     require(leader->applied == applied);
-    state_apply(leader, run->index, entry);
+    state_apply(leader, task->index, entry);
     check_state(leader, digest);
-    journal_commit(leader, run->index);
-    require(journal_is_empty(run->journal));
-    state_apply(run->follower.state, run->index, entry);
-    check_state(run->follower.state, digest);
-    run->digest = digest;
-    check_volatile(run);
+    undo_log_commit(leader, task->index);
+    require(undo_log_is_empty(task->undo_log));
+    state_apply(task->follower.state, task->index, entry);
+    check_state(task->follower.state, digest);
+    task->digest = digest;
+    check_volatile(task);
 }
 
 static bool
@@ -216,68 +216,68 @@ is_volatile(const struct state *s, const struct uuid *id)
 
 /* A leader passes on what only it has: a PUBLISH of durability 0, and its ASSIGN. */
 static bool
-is_passed_on(const struct run *run, const struct record *record)
+is_passed_on(const struct run *task, const struct record *record)
 {
     struct record_message bent = record->message;
     if (record->type == RECORD_PUBLISH)
         return record->publish.fields.durability == 0;
-    if (record->type != RECORD_ASSIGN || !run->follower.state->has_passed_on)
+    if (record->type != RECORD_ASSIGN || !task->follower.state->has_transferred)
         return false;
     fit_bend_id(&bent.id);
-    return is_volatile(run->follower.state, &bent.id);
+    return is_volatile(task->follower.state, &bent.id);
 }
 
 /* In an entry of its own: the leader that wrote it has it already. */
 static void
-pass_on(struct run *run, struct record *record)
+pass_on(struct run *task, struct record *record)
 {
-    struct state *leader = run->leader.state;
-    end_entry(run);
-    begin_entry(run);
-    if (fit_record(&run->follower, record))
-        entry_add(&run->entry, record);
-    struct slice entry = slice_of(run->entry.data, run->entry.size);
-    state_apply(run->follower.state, run->index, entry);
-    journal_mark(leader, run->index, run->stamp_ms);
-    journal_commit(leader, run->index);
-    run->digest = state_digest(leader);
-    check_state(run->follower.state, run->digest);
-    begin_entry(run);
+    struct state *leader = task->leader.state;
+    end_entry(task);
+    begin_entry(task);
+    if (fit_record(&task->follower, record))
+        entry_add(&task->entry, record);
+    struct slice entry = slice_of(task->entry.data, task->entry.size);
+    state_apply(task->follower.state, task->index, entry);
+    undo_log_mark(leader, task->index, task->timestamp_ms);
+    undo_log_commit(leader, task->index);
+    task->digest = state_digest(leader);
+    check_state(task->follower.state, task->digest);
+    begin_entry(task);
 }
 
 static void
-check_image(struct state *s, uint64_t digest)
+check_snapshot(struct state *s, uint64_t digest)
 {
-    struct image_loader *loader = image_loader_new();
+    struct snapshot_loader *loader = snapshot_loader_new();
     struct state *loaded = NULL;
-    struct image *image = image_begin(s);
-    struct blob *piece;
-    image_step(image, UINT32_MAX);
-    while ((piece = image_next(image)) != NULL) {
-        require(image_loader_feed(loader, blob_slice(piece)) == ST_OK);
-        blob_put(piece);
+    struct snapshot *snapshot = snapshot_begin(s);
+    struct blob *chunk;
+    snapshot_step(snapshot, UINT32_MAX);
+    while ((chunk = snapshot_next(snapshot)) != NULL) {
+        require(snapshot_loader_feed(loader, blob_slice(chunk)) == ST_OK);
+        blob_put(chunk);
     }
-    require(image_is_done(image));
-    image_end(image);
-    require(image_loader_finish(loader, &loaded) == ST_OK);
+    require(snapshot_is_done(snapshot));
+    snapshot_end(snapshot);
+    require(snapshot_loader_finish(loader, &loaded) == ST_OK);
     check_state(loaded, digest);
     state_free(loaded);
 }
 
 static void
-apply_record(struct run *run, struct record *record)
+apply_record(struct run *task, struct record *record)
 {
     if (record->type == RECORD_NOOP) {
-        end_entry(run);
-        begin_entry(run);
-    } else if (is_passed_on(run, record)) {
-        pass_on(run, record);
-    } else if (fit_record(&run->leader, record)) {
-        entry_add(&run->entry, record);
-        state_apply_record(run->leader.state, record, run->stamp_ms);
+        end_entry(task);
+        begin_entry(task);
+    } else if (is_passed_on(task, record)) {
+        pass_on(task, record);
+    } else if (fit_record(&task->leader, record)) {
+        entry_add(&task->entry, record);
+        state_apply_record(task->leader.state, record, task->timestamp_ms);
         if (record->type == RECORD_EPOCH && record->leader % 2 == 1) {
-            state_inherit(run->follower.state);
-            run->is_heir = true;
+            state_inherit(task->follower.state);
+            task->is_heir = true;
         }
     }
 }
@@ -288,24 +288,24 @@ check_applying(struct slice entry)
     struct entry_reader reader;
     struct record record;
     if (entry_open(&reader, entry) != ST_OK ||
-        reader.stamp_ms + STEP_MS * (3 * RECORDS_MAX) >= RECORD_TIME_LIMIT)
+        reader.timestamp_ms + STEP_MS * (3 * RECORDS_MAX) >= RECORD_TIME_LIMIT)
         return;
-    struct run run = {.stamp_ms = reader.stamp_ms};
-    run.leader.state = state_new();
-    run.follower.state = state_new();
-    run.journal = journal_new();
-    run.leader.state->journal = run.journal;
-    run.digest = state_digest(run.follower.state);
-    begin_entry(&run);
+    struct run task = {.timestamp_ms = reader.timestamp_ms};
+    task.leader.state = state_new();
+    task.follower.state = state_new();
+    task.undo_log = undo_log_new();
+    task.leader.state->undo_log = task.undo_log;
+    task.digest = state_digest(task.follower.state);
+    begin_entry(&task);
     for (int i = 0; i < RECORDS_MAX && entry_next(&reader, &record) == ST_OK; i++)
-        apply_record(&run, &record);
-    end_entry(&run);
-    check_image(run.follower.state, run.digest);
-    state_free(run.leader.state);
-    state_free(run.follower.state);
-    journal_free(run.journal);
-    bytes_fini(&run.entry);
-    bytes_fini(&run.leader.published);
+        apply_record(&task, &record);
+    end_entry(&task);
+    check_snapshot(task.follower.state, task.digest);
+    state_free(task.leader.state);
+    state_free(task.follower.state);
+    undo_log_free(task.undo_log);
+    bytes_fini(&task.entry);
+    bytes_fini(&task.leader.published);
 }
 
 int

@@ -24,7 +24,7 @@ static struct json_object table;
 
 /* What the input stands for. */
 struct said {
-    struct speaker speaker;
+    struct request_source speaker;
     bool is_login;
     bool is_text;
     struct slice payload;
@@ -89,22 +89,22 @@ is_same_admin(const struct admin_fields *a, const struct admin_fields *b)
 static bool
 is_same_request(const struct request *a, const struct request *b)
 {
-    if (a->parcel.kind != b->parcel.kind || a->code != b->code || a->ends != b->ends ||
+    if (a->rpc.kind != b->rpc.kind || a->code != b->code || a->ends != b->ends ||
         a->context_size != b->context_size ||
         !is_same(a->context, b->context, a->context_size) ||
         a->reply.number != b->reply.number || a->reply.setting != b->reply.setting)
         return false;
-    if (a->parcel.kind == PARCEL_PUBLISH)
+    if (a->rpc.kind == RPC_PUBLISH)
         return is_same_publish(&a->publish, &b->publish);
-    if (a->parcel.kind == PARCEL_LOGIN)
+    if (a->rpc.kind == RPC_LOGIN)
         return is_same_login(a->login, b->login);
-    if (a->parcel.kind == PARCEL_ADMIN)
+    if (a->rpc.kind == RPC_ADMIN)
         return is_same_admin(a->admin, b->admin);
-    if (a->parcel.kind == PARCEL_SETTLE)
+    if (a->rpc.kind == RPC_SETTLE)
         return a->settle.has_id == b->settle.has_id &&
                a->settle.outcome == b->settle.outcome &&
                uuid_compare(&a->settle.id, &b->settle.id) == 0;
-    return a->parcel.kind != PARCEL_CAPACITY || a->capacity == b->capacity;
+    return a->rpc.kind != RPC_CAPACITY || a->capacity == b->capacity;
 }
 
 static void
@@ -141,7 +141,7 @@ check_publish(const struct said *m, const struct publish_fields *f)
 {
     if (f->body == NULL)
         return;
-    require(message_fields_are_good(&f->fields));
+    require(message_fields_are_valid(&f->fields));
     require(f->body->size >= f->fields.key_size);
     struct slice body = slice_of(f->body->data, f->body->size - f->fields.key_size -
                                                     f->fields.attributes_size);
@@ -183,8 +183,8 @@ check_settings(const struct record_settings_set *set)
     require(set->count <= SETTING_COUNT);
     for (uint32_t i = 0; i < set->count; i++) {
         const struct setting_info *info = setting_info(set->items[i].id);
-        require(info->is_writable && set->items[i].value >= info->least &&
-                set->items[i].value <= info->most);
+        require(info->is_writable && set->items[i].value >= info->min &&
+                set->items[i].value <= info->max);
         for (uint32_t j = 0; j < i; j++)
             require(set->items[j].id != set->items[i].id);
     }
@@ -210,7 +210,7 @@ check_admin(const struct said *m, const struct request *r)
     }
     if (f->command == ADMIN_GETSTATS || f->command == ADMIN_GETUSAGE)
         require(f->has_date && f->day < 8030 * UINT64_C(366));
-    if (f->command == ADMIN_AUDIT || f->command == ADMIN_NOTICES)
+    if (f->command == ADMIN_AUDIT || f->command == ADMIN_NOTIFICATIONS)
         require(f->events.count >= 1 && f->events.count <= EVENTS_PAGE_COUNT);
     if (f->command == ADMIN_SETCFG)
         require(f->settings.count > 0);
@@ -218,39 +218,39 @@ check_admin(const struct said *m, const struct request *r)
 
 /* A role makes its own requests, and refusals. */
 static bool
-is_of_role(const struct said *m, enum parcel_kind kind)
+is_of_role(const struct said *m, enum rpc_kind kind)
 {
     if (m->is_login)
-        return kind == PARCEL_LOGIN;
-    if (kind == PARCEL_REFUSED)
+        return kind == RPC_LOGIN;
+    if (kind == RPC_REFUSED)
         return true;
     if (m->speaker.role == ROLE_PUBLISHER)
-        return kind == PARCEL_PUBLISH;
+        return kind == RPC_PUBLISH;
     if (m->speaker.role == ROLE_ADMIN)
-        return kind == PARCEL_ADMIN;
+        return kind == RPC_ADMIN;
     return m->speaker.type == QUEUE_DISTRIBUTE &&
-           (kind == PARCEL_SETTLE || kind == PARCEL_CAPACITY || kind == PARCEL_LOGOUT);
+           (kind == RPC_SETTLE || kind == RPC_CAPACITY || kind == RPC_LOGOUT);
 }
 
 static void
 check_request(const struct said *m, const struct request *r)
 {
     require(r->code == 0 || (r->code >= FAILURE_FIRST && r->code < FAILURE_END));
-    require(is_of_role(m, r->parcel.kind) && r->parcel.conn == 1);
+    require(is_of_role(m, r->rpc.kind) && r->rpc.conn == 1);
     require(utf8_is_valid(slice_of(r->context, r->context_size)));
-    if (r->parcel.kind == PARCEL_PUBLISH) {
+    if (r->rpc.kind == RPC_PUBLISH) {
         const struct publish_fields *f = &r->publish;
         require((r->code == 0) == (f->body != NULL));
         require(m->speaker.type == QUEUE_DISTRIBUTE || r->code != 0 ||
                 (f->fields.delay_secs == 0 && f->fields.key_size == 0));
         check_publish(m, f);
-    } else if (r->parcel.kind == PARCEL_LOGIN) {
+    } else if (r->rpc.kind == RPC_LOGIN) {
         check_login(m, r);
-    } else if (r->parcel.kind == PARCEL_ADMIN) {
+    } else if (r->rpc.kind == RPC_ADMIN) {
         check_admin(m, r);
-    } else if (r->parcel.kind == PARCEL_CAPACITY && r->code == 0) {
+    } else if (r->rpc.kind == RPC_CAPACITY && r->code == 0) {
         require(r->capacity >= 1 && r->capacity <= LIMIT_CAPACITY);
-    } else if (r->parcel.kind == PARCEL_REFUSED) {
+    } else if (r->rpc.kind == RPC_REFUSED) {
         require(r->code != 0);
     }
 }
@@ -303,11 +303,11 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct request *r = parse(parser, &m);
     struct request *again = parse(fresh, &m);
     require(is_same_request(r, again));
-    require(travels_up(&r->parcel));
+    require(travels_up(&r->rpc));
     check_request(&m, r);
     check_reply(r, (data[0] & 16) != 0);
-    parcel_free(&r->parcel);
-    parcel_free(&again->parcel);
+    rpc_free(&r->rpc);
+    rpc_free(&again->rpc);
     request_parser_free(fresh);
     return 0;
 }

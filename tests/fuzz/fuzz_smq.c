@@ -73,27 +73,29 @@ put_request(struct slice first, struct slice body, struct bytes *out)
 }
 
 static void
-fill_answer(struct call *call, uint8_t how)
+fill_reply(struct api_request *api_request, uint8_t how)
 {
-    require(call->entries <= CALL_ENTRIES && call->queue_size <= CALL_NAME_BYTES);
-    require(call->setting_count <= SETTING_COUNT);
-    for (unsigned i = 0; call->verb == CALL_SEND && i < call->entries; i++) {
-        require(call->send[i].publish.body != NULL);
-        require(utf8_is_valid(blob_slice(call->send[i].publish.body)));
-        require(call->send[i].priority <= 16);
+    require(api_request->entries <= API_ENTRIES &&
+            api_request->queue_size <= API_NAME_BYTES);
+    require(api_request->setting_count <= SETTING_COUNT);
+    for (unsigned i = 0; api_request->operation == API_SEND && i < api_request->entries;
+         i++) {
+        require(api_request->send[i].publish.body != NULL);
+        require(utf8_is_valid(blob_slice(api_request->send[i].publish.body)));
+        require(api_request->send[i].priority <= 16);
     }
-    call->code = codes[how & 7];
-    if (call->results != NULL)
-        call->results[0].code = codes[how >> 3 & 7];
-    call->info = mem_calloc(1, sizeof *call->info);
-    call->has_more = (how & 128) != 0;
+    api_request->code = codes[how & 7];
+    if (api_request->results != NULL)
+        api_request->results[0].code = codes[how >> 3 & 7];
+    api_request->info = mem_calloc(1, sizeof *api_request->info);
+    api_request->has_more = (how & 128) != 0;
     if ((how & 64) == 0)
         return;
-    bytes_put_text(&call->names, "\3a-b");
-    call->messages = mem_calloc(1, sizeof *call->messages);
-    call->message_count = 1;
-    call->messages->body = blob_copy(slice_from_text("a\\u0000\\ud800"));
-    call->messages->fields.body_size = (how & 128) != 0 ? 7 : 13;
+    bytes_put_text(&api_request->names, "\3a-b");
+    api_request->messages = mem_calloc(1, sizeof *api_request->messages);
+    api_request->message_count = 1;
+    api_request->messages->body = blob_copy(slice_from_text("a\\u0000\\ud800"));
+    api_request->messages->fields.body_size = (how & 128) != 0 ? 7 : 13;
 }
 
 static void
@@ -102,21 +104,21 @@ check_response(const struct bytes *out)
     struct xml_document d;
     const uint8_t *end = memmem(out->data, out->size, "\r\n\r\n", 4);
     require(end != NULL);
-    size_t head = (size_t)(end + 4 - out->data);
-    if (head == out->size || memmem(out->data, head, "text/xml", 8) == NULL)
+    size_t header = (size_t)(end + 4 - out->data);
+    if (header == out->size || memmem(out->data, header, "text/xml", 8) == NULL)
         return;
-    require(xml_read(slice_of(end + 4, out->size - head), &d) == ST_OK);
+    require(xml_read(slice_of(end + 4, out->size - header), &d) == ST_OK);
     xml_document_fini(&d);
 }
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static const struct http_door *const doors[] = {&http_door_smq};
-    struct http_site site;
+    static const struct http_handler *const protocols[] = {&http_handler_smq};
+    struct http_context site;
     struct bytes request = {0};
     struct bytes out = {0};
-    struct mail_chain to_core = {NULL, NULL};
+    struct mail_list to_core = {NULL, NULL};
     const uint8_t *line = size < 2 ? NULL : memchr(data + 1, '\n', size - 1);
     if (line == NULL)
         return 0;
@@ -129,22 +131,22 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct access_keys *keys = make_keys();
     struct http_io io = {
         .now_ms = 1, .wall_ms = 1, .keys = keys, .out = &out, .to_core = &to_core};
-    http_site_init(&site, doors, 1, NULL, 1);
+    http_context_init(&site, protocols, 1, NULL, 1);
     struct http_conn *c = http_conn_new(&site, 1, false, 1);
     require(c != NULL);
-    http_conn_take(c, slice_of(request.data, request.size), &io);
-    struct call *call = (struct call *)(void *)to_core.first;
-    if (call != NULL) {
-        to_core = (struct mail_chain){NULL, NULL};
-        fill_answer(call, data[0]);
-        http_conn_deliver(c, &call->parcel, &io);
+    http_conn_parse(c, slice_of(request.data, request.size), &io);
+    struct api_request *api_request = (struct api_request *)(void *)to_core.first;
+    if (api_request != NULL) {
+        to_core = (struct mail_list){NULL, NULL};
+        fill_reply(api_request, data[0]);
+        http_conn_deliver(c, &api_request->rpc, &io);
     }
     if (first.size > 0) /* else there may be no response, or several */
         check_response(&out);
     http_conn_close(c, &io);
-    http_site_fini(&site);
+    http_context_fini(&site);
     access_keys_put(keys);
-    parcel_chain_free(&to_core);
+    rpc_list_free(&to_core);
     bytes_fini(&request);
     bytes_fini(&out);
     return 0;

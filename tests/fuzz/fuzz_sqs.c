@@ -21,10 +21,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#define NOW_MS UINT64_C(1797510300000)
-#define STAMP  "20261217T122500Z"
-#define SCOPE  "20261217/r/sqs/aws4_request"
-#define SIGNED "host;x-amz-date"
+#define NOW_MS    UINT64_C(1797510300000)
+#define TIMESTAMP "20261217T122500Z"
+#define SCOPE     "20261217/r/sqs/aws4_request"
+#define SIGNED    "host;x-amz-date"
 
 enum mode {
     MODE_JSON,
@@ -33,7 +33,7 @@ enum mode {
     MODE_ATTRIBUTES,
 };
 
-static struct sqs_tools *tools;
+static struct sqs_thread_context *context;
 static struct access_keys *keys;
 
 static void
@@ -60,7 +60,7 @@ add_header(struct http_request *r, const char *name, const char *value)
 static void
 sign(struct http_request *r, const char *names, char *auth, size_t auth_size)
 {
-    struct hasher *h = &tools->hasher;
+    struct hasher *h = &context->hasher;
     struct bytes text = {0}, hex = {0};
     uint8_t digest[SHA256_BYTES];
     struct slice key = slice_of(digest, sizeof(digest));
@@ -69,7 +69,7 @@ sign(struct http_request *r, const char *names, char *auth, size_t auth_size)
     hash_put_hex(&text, key);
     hash_sha256(h, slice_of(text.data, text.size), digest);
     bytes_clear(&text);
-    bytes_put_text(&text, "AWS4-HMAC-SHA256\n" STAMP "\n" SCOPE "\n");
+    bytes_put_text(&text, "AWS4-HMAC-SHA256\n" TIMESTAMP "\n" SCOPE "\n");
     hash_put_hex(&text, key);
     hash_hmac(h, slice_from_text("AWS4k"), slice_from_text("20261217"), digest);
     hash_hmac(h, key, slice_from_text("r"), digest);
@@ -87,17 +87,20 @@ sign(struct http_request *r, const char *names, char *auth, size_t auth_size)
 }
 
 static void
-check_call(const struct call *call)
+check_call(const struct api_request *api_request)
 {
-    require(call->entries <= CALL_ENTRIES && call->queue_size <= CALL_NAME_BYTES);
-    require(call->setting_count <= SETTING_COUNT &&
-            call->target_size <= CALL_NAME_BYTES);
-    require(call->wait_secs <= LIMIT_WAIT_SECS && call->lease_secs <= LIMIT_LEASE_SECS);
-    for (unsigned i = 0; call->verb == CALL_SEND && i < call->entries; i++) {
-        const struct call_send *s = &call->send[i];
+    require(api_request->entries <= API_ENTRIES &&
+            api_request->queue_size <= API_NAME_BYTES);
+    require(api_request->setting_count <= SETTING_COUNT &&
+            api_request->target_size <= API_NAME_BYTES);
+    require(api_request->wait_secs <= LIMIT_WAIT_SECS &&
+            api_request->lease_secs <= LIMIT_LEASE_SECS);
+    for (unsigned i = 0; api_request->operation == API_SEND && i < api_request->entries;
+         i++) {
+        const struct api_send *s = &api_request->send[i];
         size_t beside = s->publish.fields.key_size + (size_t)s->attributes_size;
         size_t size = 0;
-        require(s->publish.body->size > beside && s->dedup_size <= CALL_DEDUP_BYTES);
+        require(s->publish.body->size > beside && s->dedup_size <= API_DEDUP_BYTES);
         struct slice wire =
             slice_of(s->publish.body->data, s->publish.body->size - beside);
         require(utf8_is_valid(wire) && json_unescaped_size(wire, &size) == ST_OK);
@@ -130,21 +133,24 @@ check_response(const struct http_response *r)
 static unsigned
 exchange(struct core *core, const struct http_request *request)
 {
-    struct http_exchange x = {
-        .request = request, .keys = keys, .now_ms = NOW_MS, .conn = 1, .tools = tools};
-    struct call *call = http_door_sqs.ask(&x);
-    if (call != NULL) {
-        check_call(call);
-        (void)core_answer(core, call);
+    struct http_exchange x = {.request = request,
+                              .keys = keys,
+                              .now_ms = NOW_MS,
+                              .conn = 1,
+                              .state = context};
+    struct api_request *api_request = http_handler_sqs.build_request(&x);
+    if (api_request != NULL) {
+        check_call(api_request);
+        (void)core_reply(core, api_request);
         x.request = NULL;
-        http_door_sqs.answer(&x, call);
-        parcel_free(&call->parcel);
+        http_handler_sqs.build_response(&x, api_request);
+        rpc_free(&api_request->rpc);
     }
     check_response(&x.response);
     unsigned status = x.response.status;
     bytes_fini(&x.response.headers);
     bytes_fini(&x.response.body);
-    bytes_fini(&x.notes);
+    bytes_fini(&x.saved_state);
     return status;
 }
 
@@ -157,7 +163,7 @@ call_action(struct core *core, const char *action, struct slice body)
     r = (struct http_request){
         .method = slice_from_text("POST"), .path = slice_from_text("/"), .body = body};
     add_header(&r, "host", "h");
-    add_header(&r, "x-amz-date", STAMP);
+    add_header(&r, "x-amz-date", TIMESTAMP);
     if (action != NULL) {
         snprintf(target, sizeof(target), "AmazonSQS.%s", action);
         add_header(&r, "x-amz-target", target);
@@ -175,11 +181,11 @@ send_raw(struct core *core, struct slice text)
     if (end == NULL)
         return;
     size_t size = (size_t)(end - text.data) + 2;
-    struct slice head = slice_of(text.data, size);
-    if (head_is_hopeless(head) || http_request_read(head, &r, &framing) != 0)
+    struct slice header = slice_of(text.data, size);
+    if (header_is_invalid(header) || http_request_read(header, &r, &framing) != 0)
         return;
     r.body = slice_of(end + 4, text.size - size - 2);
-    if (http_door_sqs.is_for(&r))
+    if (http_handler_sqs.is_for(&r))
         require(exchange(core, &r) >= 400);
 }
 
@@ -214,10 +220,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size == 0)
         return 0;
-    if (tools == NULL) {
+    if (context == NULL) {
         make_keys();
-        tools = http_door_sqs.tools_new();
-        require(tools != NULL);
+        context = http_handler_sqs.state_new();
+        require(context != NULL);
     }
     static struct core core;
     core = (struct core){.now_ms = NOW_MS};

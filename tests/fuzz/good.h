@@ -8,7 +8,7 @@
 #include <stdio.h>
 
 static inline void
-require_good(const struct state *s)
+require_valid(const struct state *s)
 {
     char fault[STATE_FAULT_BYTES];
     if (state_check(s, fault))

@@ -17,11 +17,11 @@ static void
 begin_segment(struct logmaker *m)
 {
     struct bytes *b = &m->segments[m->segment_count];
-    struct segment_head head = {.number = m->segment_count + 1,
-                                .salt = salt_of(m->segment_count),
-                                .cluster = MAKER_CLUSTER,
-                                .node_id = MAKER_NODE};
-    segment_head_put(bytes_extend(b, SEGMENT_HEAD_BYTES), &head);
+    struct segment_header header = {.number = m->segment_count + 1,
+                                    .salt = salt_of(m->segment_count),
+                                    .cluster = MAKER_CLUSTER,
+                                    .node_id = MAKER_NODE};
+    segment_header_put(bytes_extend(b, SEGMENT_HEADER_BYTES), &header);
     m->segment_count++;
 }
 
@@ -33,25 +33,25 @@ end_segment(struct logmaker *m)
 }
 
 static void
-put_record(struct logmaker *m, struct record_head *head, const uint8_t *payload)
+put_record(struct logmaker *m, struct record_header *header, const uint8_t *payload)
 {
     uint32_t segment = m->segment_count - 1;
     struct bytes *b = &m->segments[segment];
     struct made_record *made =
-        &m->records[head->type == RECORD_MARK ? m->count : m->count++];
-    head->synced = m->synced;
-    head->crc = crc32c(0, payload, head->size);
+        &m->records[header->type == RECORD_SYNC_MARKER ? m->count : m->count++];
+    header->synced = m->synced;
+    header->crc = crc32c(0, payload, header->size);
     *made = (struct made_record){.segment = segment,
                                  .offset = (uint32_t)b->size,
-                                 .head = *head,
-                                 .is_head_whole = true,
-                                 .is_whole = true};
-    size_t size = record_bytes(head->size);
+                                 .header = *header,
+                                 .is_header_complete = true,
+                                 .is_complete = true};
+    size_t size = record_bytes(header->size);
     uint8_t *out = bytes_extend(b, size);
     memset(out, 0, size);
-    record_head_put(out, head, salt_of(segment));
-    if (head->size > 0)
-        memcpy(out + RECORD_HEAD_BYTES, payload, head->size);
+    record_header_put(out, header, salt_of(segment));
+    if (header->size > 0)
+        memcpy(out + DISK_RECORD_HEADER_BYTES, payload, header->size);
 }
 
 static void
@@ -74,13 +74,13 @@ run_script(struct logmaker *m, struct slice script)
             index -= argument < index ? argument : 0;
             term++;
         } else {
-            struct record_head head = {.type = RLOG_COMMAND,
-                                       .is_sync = (operation & 1) != 0,
-                                       .size = argument,
-                                       .number = m->count + 1,
-                                       .index = ++index,
-                                       .term = term};
-            put_record(m, &head, payload);
+            struct record_header header = {.type = RLOG_COMMAND,
+                                           .is_sync = (operation & 1) != 0,
+                                           .size = argument,
+                                           .number = m->count + 1,
+                                           .index = ++index,
+                                           .term = term};
+            put_record(m, &header, payload);
         }
     }
 }
@@ -94,8 +94,8 @@ logmaker_init(struct logmaker *m, struct slice script)
     m->has_mark = m->count > 0 && script.size % 2 == 1;
     if (m->has_mark) {
         m->synced = m->count;
-        struct record_head head = {.type = RECORD_MARK, .number = m->count};
-        put_record(m, &head, NULL);
+        struct record_header header = {.type = RECORD_SYNC_MARKER, .number = m->count};
+        put_record(m, &header, NULL);
     }
     end_segment(m);
 }
@@ -111,20 +111,20 @@ logmaker_fini(struct logmaker *m)
 static void
 note_change(struct logmaker *m, uint32_t segment, size_t from, size_t to)
 {
-    if (from < SEGMENT_HEAD_BYTES) {
-        m->is_head_damaged = true;
+    if (from < SEGMENT_HEADER_BYTES) {
+        m->is_header_damaged = true;
         m->damaged = segment;
     }
     for (uint32_t i = 0; i < m->count + m->has_mark; i++) {
         struct made_record *made = &m->records[i];
-        size_t head = made->offset;
-        size_t payload = head + RECORD_HEAD_BYTES;
+        size_t header = made->offset;
+        size_t payload = header + DISK_RECORD_HEADER_BYTES;
         if (made->segment != segment)
             continue;
-        if (from < payload && to > head)
-            made->is_head_whole = made->is_whole = false;
-        if (from < payload + made->head.size && to > payload)
-            made->is_whole = false;
+        if (from < payload && to > header)
+            made->is_header_complete = made->is_complete = false;
+        if (from < payload + made->header.size && to > payload)
+            made->is_complete = false;
     }
 }
 
@@ -160,8 +160,8 @@ static bool
 is_written_to_its_end(const struct logmaker *m, const struct made_record *made)
 {
     const struct bytes *b = &m->segments[made->segment];
-    size_t end = made->offset + RECORD_HEAD_BYTES + made->head.size;
-    return made->is_head_whole && made->head.size > 0 && end <= b->size &&
+    size_t end = made->offset + DISK_RECORD_HEADER_BYTES + made->header.size;
+    return made->is_header_complete && made->header.size > 0 && end <= b->size &&
            b->data[end - 1] != 0;
 }
 
@@ -169,17 +169,17 @@ is_written_to_its_end(const struct logmaker *m, const struct made_record *made)
 static bool
 is_known_synced(const struct logmaker *m, const struct made_record *lost, bool crashed)
 {
-    uint64_t number = lost->head.number;
+    uint64_t number = lost->header.number;
     if (!crashed && is_written_to_its_end(m, lost))
         return true;
     for (uint32_t i = 0; i < m->count + m->has_mark; i++) {
         const struct made_record *made = &m->records[i];
-        bool is_mark = made->head.type == RECORD_MARK;
-        if (made->is_head_whole && made->head.synced >= number)
+        bool is_mark = made->header.type == RECORD_SYNC_MARKER;
+        if (made->is_header_complete && made->header.synced >= number)
             return true;
-        if (is_mark && made->is_head_whole && made->head.number >= number)
+        if (is_mark && made->is_header_complete && made->header.number >= number)
             return true;
-        bool is_behind = !is_mark && made->is_whole && made->head.number > number;
+        bool is_behind = !is_mark && made->is_complete && made->header.number > number;
         if (is_behind && (!crashed || made->segment > lost->segment))
             return true;
     }
@@ -191,10 +191,10 @@ static bool
 is_made_ahead(const struct logmaker *m, uint32_t segment)
 {
     const struct bytes *b = &m->segments[segment];
-    size_t at = SEGMENT_HEAD_BYTES;
+    size_t at = SEGMENT_HEADER_BYTES;
     while (at < b->size && b->data[at] == 0)
         at++;
-    return segment + 1 == m->segment_count && b->size >= SEGMENT_HEAD_BYTES &&
+    return segment + 1 == m->segment_count && b->size >= SEGMENT_HEADER_BYTES &&
            at >= b->size;
 }
 
@@ -202,9 +202,9 @@ uint32_t
 logmaker_expected(const struct logmaker *m, bool is_crashed, uint64_t clean_number)
 {
     uint32_t kept = 0;
-    if (m->is_head_damaged && !is_made_ahead(m, m->damaged))
+    if (m->is_header_damaged && !is_made_ahead(m, m->damaged))
         return UINT32_MAX;
-    while (kept < m->count && m->records[kept].is_whole)
+    while (kept < m->count && m->records[kept].is_complete)
         kept++;
     if (kept < clean_number)
         return UINT32_MAX;

@@ -23,9 +23,9 @@
 struct made_record {
     uint32_t segment;
     uint32_t offset;
-    struct record_head head;
-    bool is_head_whole; /* after the damage */
-    bool is_whole;
+    struct record_header header;
+    bool is_header_complete; /* after the damage */
+    bool is_complete;
 };
 
 struct logmaker {
@@ -34,7 +34,7 @@ struct logmaker {
     struct made_record records[MAKER_RECORDS + 1]; /* and a mark */
     uint32_t count;                                /* of records */
     bool has_mark;                                 /* records[count] is one */
-    bool is_head_damaged;                          /* of segment damaged */
+    bool is_header_damaged;                        /* of segment damaged */
     uint32_t damaged;
     uint64_t synced;
 };

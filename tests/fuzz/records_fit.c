@@ -49,12 +49,12 @@ pick_queue(const struct state *s, uint32_t number)
 static struct session *
 pick_session(const struct queue *q, uint64_t number)
 {
-    if (q->line.count == 0)
+    if (q->session_order.count == 0)
         return NULL;
-    struct tree_node *node = tree_first(&q->line);
-    for (uint64_t steps = number % q->line.count; steps > 0; steps--)
+    struct tree_node *node = tree_first(&q->session_order);
+    for (uint64_t steps = number % q->session_order.count; steps > 0; steps--)
         node = tree_next(node);
-    return CONTAINER_OF(node, struct session, in_line);
+    return CONTAINER_OF(node, struct session, in_session_order);
 }
 
 static bool
@@ -79,8 +79,8 @@ last_published(const struct fit *fit)
 {
     size_t size = fit->published.size;
     return size == 0 ? slice_of(NULL, 0)
-                     : slice_of(fit->published.data + RECORD_HEADER_BYTES,
-                                size - RECORD_HEADER_BYTES);
+                     : slice_of(fit->published.data + ENTRY_HEADER_BYTES,
+                                size - ENTRY_HEADER_BYTES);
 }
 
 /* Its kind is "a" or "b". */
@@ -99,7 +99,7 @@ fit_topic_publish(struct fit *fit, const struct queue *q, struct record *record)
     memcpy(fit->envelope + 8, p->body.size % 2 == 0 ? "\1a" : "\1b", 2);
     p->envelope = slice_of(fit->envelope, sizeof fit->envelope);
     p->fields.envelope_size = sizeof fit->envelope;
-    p->place = topic_next_place(q, p->fields.received_ms);
+    p->location = topic_next_location(q, p->fields.received_ms);
     bytes_clear(&fit->published);
     entry_begin(&fit->published, 0);
     entry_add(&fit->published, record);
@@ -110,8 +110,8 @@ fit_topic_publish(struct fit *fit, const struct queue *q, struct record *record)
 static bool
 is_just_made(const struct state *s, const struct queue *q)
 {
-    return q->created_ms > s->stamp_ms && q->counts.messages == 0 && q->topic == NULL &&
-           q->subscription == NULL;
+    return q->created_ms > s->timestamp_ms && q->counts.messages == 0 &&
+           q->topic == NULL && q->subscription == NULL;
 }
 
 static bool
@@ -133,34 +133,34 @@ fit_subscription(const struct state *s,
 static bool
 fit_feed(const struct fit *fit, const struct queue *q, struct record_feed *feed)
 {
-    const struct queue_run *run = run_running(q, RUN_REPLAY);
+    const struct queue_task *task = task_running(q, TASK_REPLAY);
     struct record_publish publish;
     struct slice rest = feed->messages = last_published(fit);
     if (q->subscription == NULL || topic_read_message(&rest, &publish) != ST_OK)
         return false;
     const struct message *m = queue_message(q, &publish.id);
-    feed->run = run == NULL ? (struct uuid){{0}} : run->id;
+    feed->task = task == NULL ? (struct uuid){{0}} : task->id;
     feed->cursor = q->subscription->topic->topic->end;
     feed->order = q->next_order;
     feed->count = 1;
-    return (m == NULL || m->place == PLACE_DEAD) &&
+    return (m == NULL || m->state == MESSAGE_DEAD) &&
            feed->order < RECORD_NUMBER_LIMIT / 2 &&
-           (!uuid_is_zero(&feed->run) || q->subscription->fields.is_behind);
+           (!uuid_is_zero(&feed->task) || q->subscription->fields.is_behind);
 }
 
 /* Whether a record of this type may meet a message in this place. */
 static bool
-place_fits(enum record_type type, enum place place)
+place_fits(enum record_type type, enum message_state place)
 {
     if (type == RECORD_ASSIGN)
-        return place == PLACE_WAITING;
+        return place == MESSAGE_WAITING;
     if (type == RECORD_DELETE || type == RECORD_MOVE_TO_DLQ)
-        return place != PLACE_DEAD;
+        return place != MESSAGE_DEAD;
     if (type == RECORD_DLQ_DELETE || type == RECORD_REDRIVE)
-        return place == PLACE_DEAD;
+        return place == MESSAGE_DEAD;
     if (type == RECORD_ACK)
-        return place == PLACE_HELD || place == PLACE_LEASED;
-    return place == PLACE_HELD; /* nack, release */
+        return place == MESSAGE_UNACKED || place == MESSAGE_LEASED;
+    return place == MESSAGE_UNACKED; /* nack, release */
 }
 
 /* The first order where dead letters of q go, if they go anywhere. */
@@ -181,7 +181,7 @@ fit_message(const struct state *s,
 {
     fit_bend_id(&fields->id);
     const struct message *m = queue_message(q, &fields->id);
-    if (m == NULL || !place_fits(type, m->place))
+    if (m == NULL || !place_fits(type, m->state))
         return false;
     if (m->fields.durability == 0 && type != RECORD_ASSIGN)
         return false; /* passed on: gone before any other record is applied */
@@ -192,7 +192,7 @@ fit_message(const struct state *s,
     if (type != RECORD_ASSIGN)
         return true;
     const struct session *x = pick_session(q, fields->session);
-    if (x == NULL || x->held_count >= LIMIT_CAPACITY)
+    if (x == NULL || x->unacked_count >= LIMIT_CAPACITY)
         return false;
     fields->session = x->number;
     return true;
@@ -204,14 +204,14 @@ fit_lease(const struct queue *q, enum record_type type, struct record_lease *fie
     fit_bend_id(&fields->id);
     const struct message *m = queue_message(q, &fields->id);
     bool is_new = type == RECORD_LEASE;
-    if (m == NULL || m->given.lease == UINT32_MAX)
+    if (m == NULL || m->delivery.lease == UINT32_MAX)
         return false;
-    if (fields->lease < m->given.lease + is_new)
-        fields->lease = m->given.lease + is_new;
+    if (fields->lease < m->delivery.lease + is_new)
+        fields->lease = m->delivery.lease + is_new;
     if (is_new)
-        return m->place == PLACE_WAITING;
-    return m->fields.durability > 0 && m->given.lease > 0 &&
-           (m->place == PLACE_WAITING || m->place == PLACE_LEASED);
+        return m->state == MESSAGE_WAITING;
+    return m->fields.durability > 0 && m->delivery.lease > 0 &&
+           (m->state == MESSAGE_WAITING || m->state == MESSAGE_LEASED);
 }
 
 static bool
@@ -220,7 +220,7 @@ fit_return(const struct state *s, const struct queue *q, struct record_return *f
     fit_bend_id(&fields->id);
     const struct message *m = queue_message(q, &fields->id);
     return m != NULL && m->fields.durability > 0 && m->deliveries > 0 &&
-           (m->place == PLACE_HELD || m->place == PLACE_LEASED) &&
+           (m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED) &&
            bend_order(q, &fields->order) && bend_dead_order(s, q, &fields->dead_order);
 }
 
@@ -232,7 +232,7 @@ fit_leases_over(const struct fit *fit,
 {
     fields->count = 0;
     const struct message *m = leased_first(q);
-    for (; m != NULL && m->until_ms <= fit->state->stamp_ms; m = leased_next(m))
+    for (; m != NULL && m->until_ms <= fit->state->timestamp_ms; m = leased_next(m))
         fields->count += m->fields.durability > 0;
     return fields->count > 0 && bend_order(q, &fields->order) &&
            bend_dead_order(fit->state, q, &fields->dead_order);
@@ -255,7 +255,7 @@ fit_session(const struct state *s,
         return fields->session < RECORD_NUMBER_LIMIT;
     }
     const struct session *x = pick_session(q, fields->session);
-    bool needs_saved = type == RECORD_SESSION_RESUME || type == RECORD_SESSION_ATTACH;
+    bool needs_saved = type == RECORD_SESSION_RESUME || type == RECORD_SESSION_REATTACH;
     if (x == NULL || (needs_saved && !x->is_saved))
         return false;
     fields->session = x->number;
@@ -266,43 +266,45 @@ fit_session(const struct state *s,
 
 /* So many as there are. */
 static bool
-fit_sweep(const struct queue *q, struct record_sweep *fields)
+fit_bulk(const struct queue *q, struct record_bulk *fields)
 {
-    struct sweep sweep;
+    struct bulk_iterator bulk;
     const struct message *m;
     uint32_t count = 0;
-    sweep_begin(&sweep, q, fields);
-    while ((m = sweep_next(&sweep)) != NULL)
+    bulk_begin(&bulk, q, fields);
+    while ((m = bulk_next(&bulk)) != NULL)
         count += m->fields.durability > 0;
     fields->count = count;
     return count > 0 && (!fields->is_redrive || bend_order(q, &fields->order));
 }
 
 static bool
-fit_run(const struct state *s, const struct queue *q, struct queue_run *run)
+fit_run(const struct state *s, const struct queue *q, struct queue_task *task)
 {
-    fit_bend_id(&run->id);
-    run->moved %= UINT32_MAX; /* steps add to it */
-    return (q->subscription != NULL || !run_is_replay(run->kind)) &&
-           (run->state != RUN_RUNNING ||
-            run_running(q, run->kind) == run_by_id(q, &run->id));
+    fit_bend_id(&task->id);
+    task->moved %= UINT32_MAX; /* steps add to it */
+    return (q->subscription != NULL || !task_is_replay(task->kind)) &&
+           (task->state != TASK_RUNNING ||
+            task_running(q, task->kind) == task_by_id(q, &task->id));
 }
 
 /* Its first move alone. */
 static bool
-fit_step(struct fit *fit, const struct queue *q, struct record_run_step *step)
+fit_step(struct fit *fit, const struct queue *q, struct record_task_step *step)
 {
     struct uuid id;
     uint64_t order = get_u64(step->moves.data + UUID_SIZE);
     memcpy(id.b, step->moves.data, UUID_SIZE);
     fit_bend_id(&id);
     fit_bend_id(&step->id);
-    const struct queue_run *run = run_by_id(q, &step->id);
+    const struct queue_task *task = task_by_id(q, &step->id);
     const struct message *m =
-        run == NULL ? NULL : queue_message(run_source(fit->state, q, run->kind), &id);
-    if (run == NULL || run->state != RUN_RUNNING || m == NULL || !run_takes(run, m))
+        task == NULL ? NULL
+                     : queue_message(task_source(fit->state, q, task->kind), &id);
+    if (task == NULL || task->state != TASK_RUNNING || m == NULL ||
+        !task_matches(task, m))
         return false;
-    const struct queue *to = run_destination(fit->state, run, m);
+    const struct queue *to = task_destination(fit->state, task, m);
     if (to == NULL || to->topic != NULL || !bend_order(to, &order))
         return false;
     memcpy(fit->move, id.b, UUID_SIZE);
@@ -320,7 +322,7 @@ fit_reason(const struct queue *q, struct record_reason *fields)
         return false;
     const struct message *m = CONTAINER_OF(first, struct message, in_ids);
     fields->id = m->id;
-    return m->trail != NULL;
+    return m->history != NULL;
 }
 
 /* Rows come in time order. */
@@ -342,7 +344,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_PUBLISH:
         return q->topic != NULL ? fit_topic_publish(fit, q, record)
                                 : fit_publish(q, &record->publish);
-    case RECORD_TOPIC_MAKE:
+    case RECORD_TOPIC_CREATE:
         return is_just_made(fit->state, q);
     case RECORD_TOPIC_TRIM:
         return q->topic != NULL && record->count <= q->topic->count - q->topic->first;
@@ -366,7 +368,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_SESSION_END:
     case RECORD_SESSION_RECEIVED:
     case RECORD_SESSION_CLOSE:
-    case RECORD_SESSION_ATTACH:
+    case RECORD_SESSION_REATTACH:
         return fit_session(fit->state, q, record->type, &record->session);
     case RECORD_LINK_OPEN:
         return fit_session(fit->state, q, RECORD_SESSION_OPEN, &record->session);
@@ -374,7 +376,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
         return fit_reason(q, &record->reason);
     case RECORD_REDRIVE_SOME:
     case RECORD_PURGE:
-        return fit_sweep(q, &record->sweep);
+        return fit_bulk(q, &record->bulk);
     case RECORD_LEASE:
     case RECORD_EXTEND:
         return fit_lease(q, record->type, &record->lease);
@@ -385,9 +387,9 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_DEDUPS_FORGET:
         record->count %= (uint32_t)q->dedups.count + 1;
         return record->count > 0;
-    case RECORD_RUN_SET:
-        return fit_run(fit->state, q, &record->run);
-    case RECORD_RUN_STEP:
+    case RECORD_TASK_SET:
+        return fit_run(fit->state, q, &record->task);
+    case RECORD_TASK_STEP:
         return fit_step(fit, q, &record->step);
     case RECORD_QUEUE_DELETE:
         return q->topic == NULL || q->topic->subscription_count == 0;
@@ -399,7 +401,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_EPOCH:
     case RECORD_FORMAT_VERSION:
     case RECORD_EVENT:
-    case RECORD_RECEIPTS:
+    case RECORD_LOGGED_REPLIES:
     case RECORD_ACCESS_SET:
     case RECORD_ACCESS_DELETE:
     case RECORD_QUEUE_CREATE:
@@ -421,7 +423,7 @@ fit_record(struct fit *fit, struct record *record)
         record->format_version = FORMAT_VERSION_CURRENT;
         return true;
     }
-    if (record->type == RECORD_EVENT || record->type == RECORD_RECEIPTS)
+    if (record->type == RECORD_EVENT || record->type == RECORD_LOGGED_REPLIES)
         return true;
     if (record->type == RECORD_ACCESS_SET)
         return fit->state->access.count < LIMIT_ACCESS_KEYS;

@@ -12,9 +12,9 @@
 
 struct fit {
     struct state *state;
-    uint64_t row_secs;                         /* of the last row */
-    uint8_t move[RUN_MOVE_BYTES];              /* what the last step of a run borrows */
-    uint8_t envelope[ENVELOPE_HEAD_BYTES + 1]; /* and the last publish to a topic */
+    uint64_t row_secs;             /* of the last row */
+    uint8_t move[TASK_MOVE_BYTES]; /* what the last step of a run borrows */
+    uint8_t envelope[ENVELOPE_HEADER_BYTES + 1]; /* and the last publish to a topic */
     struct bytes published; /* an entry with that one; the caller frees it */
 };
 

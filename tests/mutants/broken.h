@@ -47,30 +47,30 @@ enum broken {
     BROKEN_TRIM,
     BROKEN_CHAIN, /* and the nodes alone may notice that their chains differ */
 
-    BROKEN_SYNC,   /* disk: says synced when it has only written */
-    BROKEN_VOTE,   /* disk: term and vote reach it late */
-    BROKEN_FROZEN, /* node: a leader that was stopped speaks at once */
-    BROKEN_REJOIN, /* node: data that was set aside makes no strict gate */
-    BROKEN_FLAG,   /* broker: entries say written where they need synced */
-    BROKEN_EARLY,  /* broker: replies leave before what they rest on is committed */
-    BROKEN_READ,   /* broker: what an administrator reads rests on nothing */
-    BROKEN_UNDO,   /* queue: changes of sessions are not taken back */
-    BROKEN_TWICE,  /* queue: one record of an entry is applied twice */
-    BROKEN_HOLD,   /* queue: a hold is dropped at failover */
-    BROKEN_FLOOR,  /* queue: the epoch's floor for ids is ignored */
-    BROKEN_SAVE,   /* queue: the epoch saves no sessions */
-    BROKEN_DELAY,  /* queue: a delay ends 300 ms early */
-    BROKEN_ORDER,  /* queue: what was accepted first goes first, whatever its order */
-    BROKEN_NACK,   /* queue: what is nacked is not put into the DLQ */
-    BROKEN_END,    /* queue: what an ended session held is gone, but for the first */
-    BROKEN_LEASE,  /* queue: a lease is dropped at failover */
-    BROKEN_HANDLE, /* queue: numbers of leases begin anew when one comes back */
-    BROKEN_COUNT,  /* queue: what comes back from a lease was not given */
-    BROKEN_RETRY,  /* queue: what comes back waits for no delay */
-    BROKEN_KEYS,   /* queue: an ordered key holds nothing back */
-    BROKEN_LIMIT,  /* queue: a key has no limit */
-    BROKEN_IMAGE,  /* queue: an image lacks one message */
-    BROKEN_BODY,   /* queue: an image has one wrong byte in a body */
+    BROKEN_SYNC,     /* disk: says synced when it has only written */
+    BROKEN_VOTE,     /* disk: term and vote reach it late */
+    BROKEN_FENCED,   /* node: a leader that was stopped speaks at once */
+    BROKEN_REJOIN,   /* node: data that was set aside makes no strict gate */
+    BROKEN_FLAG,     /* broker: entries say written where they need synced */
+    BROKEN_EARLY,    /* broker: replies leave before what they rest on is committed */
+    BROKEN_READ,     /* broker: what an administrator reads rests on nothing */
+    BROKEN_UNDO,     /* queue: changes of sessions are not taken back */
+    BROKEN_TWICE,    /* queue: one record of an entry is applied twice */
+    BROKEN_HOLD,     /* queue: a hold is dropped at failover */
+    BROKEN_FLOOR,    /* queue: the epoch's floor for ids is ignored */
+    BROKEN_SAVE,     /* queue: the epoch saves no sessions */
+    BROKEN_DELAY,    /* queue: a delay ends 300 ms early */
+    BROKEN_ORDER,    /* queue: what was accepted first goes first, whatever its order */
+    BROKEN_NACK,     /* queue: what is nacked is not put into the DLQ */
+    BROKEN_END,      /* queue: what an ended session held is gone, but for the first */
+    BROKEN_LEASE,    /* queue: a lease is dropped at failover */
+    BROKEN_HANDLE,   /* queue: numbers of leases begin anew when one comes back */
+    BROKEN_COUNT,    /* queue: what comes back from a lease was not given */
+    BROKEN_RETRY,    /* queue: what comes back waits for no delay */
+    BROKEN_KEYS,     /* queue: an ordered key holds nothing back */
+    BROKEN_LIMIT,    /* queue: a key has no limit */
+    BROKEN_SNAPSHOT, /* queue: an image lacks one message */
+    BROKEN_BODY,     /* queue: an image has one wrong byte in a body */
 
     BROKEN_FAIR,    /* fair keys go by age alone */
     BROKEN_DEDUP,   /* a dedupid is forgotten with its message */
@@ -102,14 +102,14 @@ enum broken {
     BROKEN_REWIND,
     BROKEN_SHORT,
     BROKEN_OVERTAKE,
-    BROKEN_STORY,
+    BROKEN_HISTORY_REPORT,
     BROKEN_DROPPED,
-    BROKEN_CATALOGUE,
+    BROKEN_MANIFEST,
 
-    BROKEN_RECEIPT, /* and these of clients that stay */
+    BROKEN_LOGGED_REPLY, /* and these of clients that stay */
     BROKEN_APART,
     BROKEN_KEPT,
-    BROKEN_REIGN,
+    BROKEN_FRAME_EPOCH,
     BROKEN_FRAME,
     BROKEN_BLIND,
     BROKEN_RESEND,

@@ -11,9 +11,9 @@
 
 struct sim_archive {
     struct memfiles files;
-    struct keeper *keeper; /* NULL until the first job */
-    struct mail_chain jobs;
-    struct mail_chain done;
+    struct archive_store *store; /* NULL until the first job */
+    struct mail_list jobs;
+    struct mail_list done;
     uint64_t busy_until_us;
 };
 
@@ -21,7 +21,7 @@ static void
 give_cb(void *ctx, struct archive_job *job)
 {
     struct sim_node *n = ctx;
-    mail_chain_add(&n->archive->done, &job->mail);
+    mail_list_add(&n->archive->done, &job->mail);
 }
 
 static void
@@ -37,10 +37,10 @@ post(void *ctx, struct archive_job *job)
     struct sim_node *n = ctx;
     struct sim_archive *a = n->archive;
     const struct archive_files files = memfiles_table(&a->files);
-    if (a->keeper == NULL)
-        a->keeper =
-            keeper_new(&files, &(struct keeper_callbacks){give_cb, event_cb, n});
-    mail_chain_add(&a->jobs, &job->mail);
+    if (a->store == NULL)
+        a->store = archive_store_new(
+            &files, &(struct archive_store_callbacks){give_cb, event_cb, n});
+    mail_list_add(&a->jobs, &job->mail);
     if (job->kind == ARCHIVE_SYNC && a->busy_until_us <= n->sim->now_us)
         a->busy_until_us =
             n->sim->now_us +
@@ -49,10 +49,10 @@ post(void *ctx, struct archive_job *job)
 }
 
 static struct mail *
-take_all(struct mail_chain *chain)
+take_all(struct mail_list *chain)
 {
     struct mail *first = chain->first;
-    *chain = (struct mail_chain){0};
+    *chain = (struct mail_list){0};
     return first;
 }
 
@@ -78,15 +78,16 @@ sim_archive_work(struct sim *s, struct sim_node *n)
 {
     struct sim_archive *a = n->archive;
     uint64_t now_ms = sim_node_now_ms(s);
-    if (a->keeper == NULL)
+    if (a->store == NULL)
         return UINT64_MAX;
     if (s->now_us < a->busy_until_us)
         return now_ms + (a->busy_until_us - s->now_us) / 1000;
     for (struct mail *mail = take_all(&a->jobs), *next; mail != NULL; mail = next) {
         next = mail->next;
-        keeper_handle(a->keeper, CONTAINER_OF(mail, struct archive_job, mail), now_ms);
+        archive_store_handle(a->store, CONTAINER_OF(mail, struct archive_job, mail),
+                             now_ms);
     }
-    uint64_t at_ms = keeper_step(a->keeper, now_ms);
+    uint64_t at_ms = archive_store_step(a->store, now_ms);
     return a->done.first != NULL ? now_ms : at_ms;
 }
 
@@ -94,8 +95,8 @@ void
 sim_archive_stop(struct sim *s, struct sim_node *n, bool is_machine)
 {
     struct sim_archive *a = n->archive;
-    keeper_free(a->keeper);
-    a->keeper = NULL;
+    archive_store_free(a->store);
+    a->store = NULL;
     archive_jobs_free(take_all(&a->jobs));
     archive_jobs_free(take_all(&a->done));
     if (is_machine && a->files.first != NULL)

@@ -166,9 +166,9 @@ void
 checker_body(struct sim *s, const struct known *m, const struct blob *body)
 {
     uint8_t wanted[20100];
-    uint32_t whole = m->fields.body_size + m->fields.key_size;
+    uint32_t complete = m->fields.body_size + m->fields.key_size;
     make_body(m->body_key, wanted);
-    if (body->size != whole || memcmp(body->data, wanted, whole) != 0)
+    if (body->size != complete || memcmp(body->data, wanted, complete) != 0)
         sim_violation(s, "body-intact: m%llu has changed", (unsigned long long)m->key);
 }
 
@@ -270,15 +270,15 @@ checker_bind(struct checker *k,
 }
 
 void
-checker_publish_told(struct checker *k,
-                     struct sim *s,
-                     struct known *m,
-                     const struct sim_conn *conn,
-                     const struct uuid *id)
+checker_publish_reported(struct checker *k,
+                         struct sim *s,
+                         struct known *m,
+                         const struct sim_conn *conn,
+                         const struct uuid *id)
 {
     m = checker_bind(k, s, &s->nodes[conn->leader], m, id);
-    m->told_us = s->now_us;
-    m->reign = conn->reign;
+    m->reported_us = s->now_us;
+    m->epoch = conn->epoch;
     s->counts.published[m->fields.durability]++;
     /* An id that a machine crash may undo can be passed under. */
     bool counts = s->options.mode == MODE_KILLS || m->fields.durability == 2;
@@ -331,10 +331,10 @@ checker_unknown(struct checker *k, struct sim_client *c, const struct op *op)
     (void)k;
     if (op->kind == OP_LOGIN && op->is_resume && c->chain != NULL) {
         c->chain->doubts++;
-        c->chain->doubt_reign = c->conn->reign;
+        c->chain->doubt_epoch = c->conn->epoch;
     }
-    if (c->chain != NULL && op->capacity > c->chain->most)
-        c->chain->most = op->capacity;
+    if (c->chain != NULL && op->capacity > c->chain->max)
+        c->chain->max = op->capacity;
 }
 
 void
@@ -350,7 +350,7 @@ checker_redriven(struct sim *s, struct known *m)
     m->gone = GONE_NOT;
     m->gone_us = 0;
     m->last_conn = 0;
-    m->told_us = s->now_us;
+    m->reported_us = s->now_us;
     /* Whoever lost it to an administrator while away does not know that. */
     while ((node = list_first(&m->holdings)) != NULL)
         checker_let_go(CONTAINER_OF(node, struct holding, in_message));
@@ -409,7 +409,7 @@ check_delivery(struct checker *k,
     /* One that was moved to the DLQ before its delay ended comes back without. */
     if (m->redriven_us == 0)
         check_delay(s, b, m, d);
-    if (m->last_conn == conn->number && m->last_reign == conn->reign)
+    if (m->last_conn == conn->number && m->last_epoch == conn->epoch)
         sim_violation(s, "m%llu is delivered twice on one connection", key);
     struct chain *chain = s->clients[conn->client].chain;
     uint64_t number = chain == NULL ? 0 : chain->number;
@@ -427,7 +427,7 @@ check_delivery(struct checker *k,
     m->last_chain = number;
     m->last_us = s->now_us;
     m->last_conn = conn->number;
-    m->last_reign = conn->reign;
+    m->last_epoch = conn->epoch;
 }
 
 /* A new leader gives notice of all that a client has and its session does not. */
@@ -435,12 +435,12 @@ static void
 check_notice(struct checker *k,
              struct sim *s,
              const struct sim_conn *conn,
-             const struct notice *n)
+             const struct revocation *n)
 {
     struct known *m = checker_by_id(k, &n->id);
     bool is_lost = m != NULL && m->fields.durability == 0 &&
                    !has_message(&s->nodes[conn->leader], &n->id);
-    bool is_explained = m != NULL && conn->attached_reign == conn->reign &&
+    bool is_explained = m != NULL && conn->attached_epoch == conn->epoch &&
                         (is_lost || m->redriven_us != 0 || stay_may_be_undone(s));
     if (m == NULL || (m->admin_tries == 0 && !is_explained))
         sim_violation(s, "a notice of what no administrator did");
@@ -451,23 +451,23 @@ void
 checker_emitted(struct checker *k,
                 struct sim *s,
                 const struct sim_conn *conn,
-                const struct parcel *parcel)
+                const struct rpc_msg *rpc)
 {
     if (s->clients[conn->client].kind == CLIENT_TOPIC)
         return; /* judged when it arrives */
     if (s->clients[conn->client].kind == CLIENT_LINK) {
-        links_told(s, conn, parcel);
-    } else if (parcel->kind <= PARCEL_REFUSED) {
-        checker_told(k, s, conn, (const struct request *)(const void *)parcel);
-    } else if (parcel->kind == PARCEL_CALL) {
-        pull_told(s, conn, (const struct call *)(const void *)parcel);
-    } else if (parcel->kind == PARCEL_DELIVERY) {
-        const struct delivery *d = (const struct delivery *)(const void *)parcel;
+        links_reported(s, conn, rpc);
+    } else if (rpc->kind <= RPC_REFUSED) {
+        checker_reported(k, s, conn, (const struct request *)(const void *)rpc);
+    } else if (rpc->kind == RPC_API_REQUEST) {
+        pull_reported(s, conn, (const struct api_request *)(const void *)rpc);
+    } else if (rpc->kind == RPC_DELIVERY) {
+        const struct delivery *d = (const struct delivery *)(const void *)rpc;
         if (d->has_id)
             check_delivery(k, s, conn, d);
         else
             copy_emitted(s, conn, d);
-    } else if (parcel->kind == PARCEL_NOTICE) {
-        check_notice(k, s, conn, (const struct notice *)(const void *)parcel);
+    } else if (rpc->kind == RPC_REVOCATION) {
+        check_notice(k, s, conn, (const struct revocation *)(const void *)rpc);
     }
 }

@@ -37,14 +37,14 @@ struct known {
     struct uuid id;
     struct uuid floor; /* ids told before it was sent are not above this */
     uint64_t sent_us;
-    uint64_t told_us; /* its publish was confirmed, 0 = not */
-    uint64_t reign;   /* in which it was */
-    uint64_t gone_us; /* a settle of any kind was confirmed */
+    uint64_t reported_us; /* its publish was confirmed, 0 = not */
+    uint64_t epoch;       /* in which it was */
+    uint64_t gone_us;     /* a settle of any kind was confirmed */
     uint64_t dlq_deleted_us;
     uint64_t last_chain; /* to whom it was sent last, when, and on which connection */
     uint64_t last_us;
     uint64_t last_conn;
-    uint64_t last_reign;
+    uint64_t last_epoch;
     uint64_t got_conn;     /* whose client has been given it and has it still, or 0 */
     uint64_t noticed_conn; /* the last one that was to be told that it is taken away */
     uint32_t asks;         /* how often brokers were asked to publish it */
@@ -69,12 +69,12 @@ struct chain {
     uint32_t held_count;
     uint32_t bound;    /* it holds no more than so many */
     uint64_t bound_us; /* when that was asked for */
-    uint32_t most;     /* its highest capacity ever */
+    uint32_t max;      /* its highest capacity ever */
     uint32_t doubts;   /* resumes without a reply since the last with one */
     uint64_t number;
     struct uuid id;
     struct uuid next_id; /* told, not received yet */
-    uint64_t doubt_reign;
+    uint64_t doubt_epoch;
     uint64_t conn;     /* the last one on which it was logged in */
     bool is_known;     /* the client has its id */
     bool has_received; /* something durable */
@@ -85,7 +85,7 @@ struct holding {
     struct list_node in_message;
     struct known *message;
     struct chain *chain;
-    uint64_t reign;
+    uint64_t epoch;
     uint64_t stolen_us;   /* since when somebody else has it, 0 = nobody */
     uint64_t replay_conn; /* it must come again on that connection, 0 = none */
 };
@@ -107,7 +107,7 @@ void checker_redriven(struct sim *s, struct known *m);
 /* The op is about to be sent. */
 void checker_try(struct checker *k, const struct op *op);
 /* A parcel reaches a broker. */
-void checker_asked(struct checker *k, struct sim *s, const struct parcel *parcel);
+void checker_asked(struct checker *k, struct sim *s, const struct rpc_msg *rpc);
 /* The reply that was judged is lost with its leader, and there will be another. */
 void checker_ask_again(struct sim *s, const struct sim_conn *conn, const struct op *op);
 /* No reply will come. */
@@ -116,7 +116,7 @@ void checker_unknown(struct checker *k, struct sim_client *c, const struct op *o
 void checker_emitted(struct checker *k,
                      struct sim *s,
                      const struct sim_conn *conn,
-                     const struct parcel *parcel);
+                     const struct rpc_msg *rpc);
 
 /* checker_hold.c: sessions and what they hold */
 struct chain *
@@ -135,7 +135,8 @@ struct known *checker_got(struct checker *k,
                           struct sim *s,
                           struct sim_client *c,
                           const struct delivery *d);
-void checker_noticed(struct checker *k, struct sim_client *c, const struct notice *n);
+void
+checker_noticed(struct checker *k, struct sim_client *c, const struct revocation *n);
 /* A request of the session that was sent then was carried out: it held what it held. */
 void checker_prove(struct sim *s, const struct chain *chain, uint64_t sent_us);
 void checker_resumed(struct checker *k,
@@ -156,10 +157,10 @@ void checker_watch_order(struct sim *s);
 struct sim *checker_world(void);
 
 /* checker_told.c: what replies say */
-void checker_told(struct checker *k,
-                  struct sim *s,
-                  const struct sim_conn *conn,
-                  const struct request *r);
+void checker_reported(struct checker *k,
+                      struct sim *s,
+                      const struct sim_conn *conn,
+                      const struct request *r);
 
 /* checker.c, for these */
 bool checker_is_sure(const struct sim *s, const struct known *m);
@@ -179,11 +180,11 @@ void checker_message(struct sim *s,
                      const struct message_fields *fields);
 struct known *
 checker_by_body(struct checker *k, struct sim *s, const struct blob *body);
-void checker_publish_told(struct checker *k,
-                          struct sim *s,
-                          struct known *m,
-                          const struct sim_conn *conn,
-                          const struct uuid *id);
+void checker_publish_reported(struct checker *k,
+                              struct sim *s,
+                              struct known *m,
+                              const struct sim_conn *conn,
+                              const struct uuid *id);
 struct checker_config {
     uint32_t value; /* the setting that was confirmed, 0 = none yet */
     uint32_t open;  /* others whose reply was not seen, and may not come */

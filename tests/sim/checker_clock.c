@@ -14,7 +14,7 @@
 #define ROUNDING_MS 20 /* each leader epoch may add 1 ms */
 #define LATE_MS     (LATE_FRAME_US / 1000)
 /* The leader needs a frame from each voter, and then confirms the difference. */
-#define REACT_MS    (TIMEKEEPER_CONFIRM_MS + 2 * TIMEKEEPER_EVERY_MS)
+#define REACT_MS    (CLUSTER_CLOCK_CONFIRM_MS + 2 * CLUSTER_CLOCK_EVERY_MS)
 
 uint64_t
 sim_true_ms(const struct sim *s)
@@ -70,12 +70,12 @@ void
 sim_check_clock(struct sim *s, const struct sim_node *n)
 {
     /* The broker's time stands still during a leadership transfer. */
-    if (n->reign == 0 || replica_is_handing_over(n->replica))
+    if (n->epoch == 0 || replica_is_transferring(n->replica))
         return;
-    struct sim_reign *epoch = &s->reigns[n->reign];
+    struct sim_epoch *epoch = &s->epochs[n->epoch];
     uint64_t time_ms = broker_cluster_time_ms(replica_broker(n->replica));
     int64_t offset_ms = offset_ms_of(s, n);
-    if (time_ms < epoch->last_ms || time_ms < replica_state(n->replica)->stamp_ms)
+    if (time_ms < epoch->last_ms || time_ms < replica_state(n->replica)->timestamp_ms)
         sim_violation(s, "clock-monotonic: cluster time went back on node %u", n->id);
     epoch->last_ms = time_ms;
     if (offset_ms > s->clock.max_offset_ms + ROUNDING_MS)
@@ -116,16 +116,16 @@ sim_check_convergence(struct sim *s)
     int64_t skews_ms[RLOG_MEMBERS_MAX];
     uint32_t count =
         s->is_healed && leader != NULL ? get_voter_skews(s, leader, skews_ms) : 0;
-    if (count == 0 || replica_is_handing_over(leader->replica)) {
-        c->stable_reign = 0;
+    if (count == 0 || replica_is_transferring(leader->replica)) {
+        c->stable_epoch = 0;
         return;
     }
     /* The broker's time is that of the leader's last tick. */
     int64_t offset_ms =
         offset_ms_of(s, leader) + (int64_t)(s->now_us - leader->last_turn_us) / 1000;
-    uint64_t members = rlog_members_stamp(replica_rlog(leader->replica));
-    if (c->stable_reign != leader->reign || c->stable_members != members) {
-        c->stable_reign = leader->reign;
+    uint64_t members = rlog_members_generation(replica_rlog(leader->replica));
+    if (c->stable_epoch != leader->epoch || c->stable_members != members) {
+        c->stable_epoch = leader->epoch;
         c->stable_members = members;
         c->stable_us = s->now_us;
         c->stable_offset_ms = offset_ms;
@@ -138,7 +138,7 @@ sim_check_convergence(struct sim *s)
     if (offset_ms < min_ms - LATE_MS)
         sim_violation(s, "clock-converges: cluster time stays %lld ms behind",
                       (long long)(min_ms - offset_ms));
-    if (offset_ms > max_ms + TIMEKEEPER_AHEAD_MS + ROUNDING_MS &&
+    if (offset_ms > max_ms + CLUSTER_CLOCK_AHEAD_MS + ROUNDING_MS &&
         offset_ms > c->stable_offset_ms - correcting_ms / 2 + LATE_MS)
         sim_violation(s, "clock-converges: cluster time stays %lld ms ahead",
                       (long long)(offset_ms - max_ms));

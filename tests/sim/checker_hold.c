@@ -12,7 +12,7 @@ checker_new_chain(struct checker *k, const struct uuid *id, uint32_t capacity)
     list_init(&chain->held);
     chain->number = checker_next_chain(k);
     chain->id = chain->next_id = *id;
-    chain->bound = chain->most = capacity;
+    chain->bound = chain->max = capacity;
     return chain;
 }
 
@@ -51,9 +51,9 @@ checker_logged_in(struct chain *chain)
 void
 checker_set_capacity(const struct sim *s, struct chain *chain, const struct op *op)
 {
-    if (op->capacity > chain->most)
-        chain->most = op->capacity;
-    chain->bound = s->is_paced ? chain->most : op->capacity;
+    if (op->capacity > chain->max)
+        chain->max = op->capacity;
+    chain->bound = s->is_paced ? chain->max : op->capacity;
     chain->bound_us = op->sent_us;
 }
 
@@ -72,7 +72,7 @@ bool
 checker_is_held(const struct holding *h, const struct sim_conn *conn)
 {
     return h->stolen_us == 0 &&
-           (h->message->fields.durability > 0 || h->reign == conn->reign);
+           (h->message->fields.durability > 0 || h->epoch == conn->epoch);
 }
 
 void
@@ -85,7 +85,7 @@ checker_hold(struct checker *k, struct sim_client *c, struct known *m)
     struct holding *h = mem_calloc(1, sizeof *h);
     h->message = m;
     h->chain = chain;
-    h->reign = m->last_reign;
+    h->epoch = m->last_epoch;
     if (m->last_chain != chain->number)
         h->stolen_us = m->last_us;
     list_push_back(&chain->held, &h->in_chain);
@@ -104,8 +104,8 @@ check_capacity(struct sim *s, const struct sim_client *c)
             count++;
     }
     /* What was given before a capacity fell, and lost with a leader, comes behind the reply. */
-    if (c->conn->attached_reign != 0 && c->chain->bound_us <= c->conn->reign_us)
-        c->chain->bound = c->chain->most;
+    if (c->conn->attached_epoch != 0 && c->chain->bound_us <= c->conn->epoch_us)
+        c->chain->bound = c->chain->max;
     if (s->options.mode == MODE_KILLS && count > c->chain->bound)
         sim_violation(s, "capacity: client %u holds %u, its capacity is %u", c->id,
                       count, c->chain->bound);
@@ -130,7 +130,7 @@ checker_got(struct checker *k,
 }
 
 void
-checker_noticed(struct checker *k, struct sim_client *c, const struct notice *n)
+checker_noticed(struct checker *k, struct sim_client *c, const struct revocation *n)
 {
     const struct known *m = checker_by_id(k, &n->id);
     struct holding *h = c->chain == NULL ? NULL : checker_holding(c->chain, m);
@@ -169,12 +169,12 @@ checker_resumed(struct checker *k,
     checker_prove(s, chain, op->sent_us);
     chain->next_id = *id;
     chain->conn = conn->number;
-    if (op->capacity > chain->most)
-        chain->most = op->capacity;
-    chain->bound = chain->most; /* what it held before may come only now */
+    if (op->capacity > chain->max)
+        chain->max = op->capacity;
+    chain->bound = chain->max; /* what it held before may come only now */
     LIST_FOREACH_SAFE (node, &chain->held) {
         struct holding *h = CONTAINER_OF(node, struct holding, in_chain);
-        if (h->message->fields.durability == 0 && h->reign != conn->reign)
+        if (h->message->fields.durability == 0 && h->epoch != conn->epoch)
             checker_let_go(h); /* its leader is gone */
         else if (op->is_replay && h->stolen_us == 0)
             h->replay_conn = conn->number;
@@ -191,7 +191,7 @@ checker_replayed(struct sim *s, const struct sim_conn *conn)
     LIST_FOREACH (node, &chain->held) {
         const struct holding *h = CONTAINER_OF(node, struct holding, in_chain);
         if (h->replay_conn == conn->number && h->message->admin_tries == 0 &&
-            (h->message->fields.durability > 0 || h->reign == conn->reign))
+            (h->message->fields.durability > 0 || h->epoch == conn->epoch))
             sim_violation(s,
                           "replay-complete: m%llu was held by session %llu and is not "
                           "sent again",
@@ -207,14 +207,14 @@ has_expired(const struct sim *s, const struct sim_conn *old)
     uint64_t limit_us = SIM_SAVED_SECS * 1000000 - LATE_FRAME_US;
     uint64_t saved_us = old->learned_us != 0 ? old->learned_us : old->ended_us;
     /* A new leader has saved it, whatever the old one believes. */
-    if (old->reign < s->reign_count && s->reigns[old->reign + 1].began_us < saved_us)
-        saved_us = s->reigns[old->reign + 1].began_us;
+    if (old->epoch < s->epoch_count && s->epochs[old->epoch + 1].began_us < saved_us)
+        saved_us = s->epochs[old->epoch + 1].began_us;
     /* Those that it was attached to since may not have got that into the log. */
     if (old->doubt_us != 0 && old->doubt_us < saved_us)
         saved_us = old->doubt_us;
-    if (old->heard_reign < s->reign_count &&
-        s->reigns[old->heard_reign + 1].began_us < saved_us)
-        saved_us = s->reigns[old->heard_reign + 1].began_us;
+    if (old->heard_epoch < s->epoch_count &&
+        s->epochs[old->heard_epoch + 1].began_us < saved_us)
+        saved_us = s->epochs[old->heard_epoch + 1].began_us;
     return s->now_us + sim_clock_gain_us(s) > saved_us + limit_us;
 }
 
@@ -227,12 +227,12 @@ checker_not_resumed(struct checker *k,
 {
     const struct chain *chain = s->clients[conn->client].chain;
     const struct sim_conn *old = sim_conn_find(s, chain->conn);
-    bool is_open = old->reign == conn->reign &&
+    bool is_open = old->epoch == conn->epoch &&
                    (old->learned_us == 0 || old->learned_us >= op->sent_us);
     (void)k;
     s->counts.resumes_refused++;
     if (s->options.mode != MODE_KILLS || !chain->has_received || chain->doubts >= 2 ||
-        (chain->doubts == 1 && chain->doubt_reign == conn->reign) || is_open ||
+        (chain->doubts == 1 && chain->doubt_epoch == conn->epoch) || is_open ||
         has_expired(s, old))
         return;
     sim_violation(s,

@@ -5,7 +5,7 @@
  *  gone        or that was finished or taken;
  *  counted     no two deliveries of a message that are seen have the same count, and none
  *              one above the cap;
- *  given-back  a link of an earlier leader waits for its node no longer than LIMIT_STAY_MS,
+ *  given-back  a link of an earlier leader waits for its node no longer than LIMIT_FAILOVER_WAIT_MS,
  *              and in the end there is none;
  *  no-loss     what nobody has tried to finish is there, unless links may take,
  *  sent-once   and only once, however often it was sent.
@@ -27,7 +27,7 @@ uint64_t
 links_new(struct sim *s)
 {
     s->linked = mem_realloc(s->linked, (s->linked_count + 1) * sizeof *s->linked);
-    s->linked[s->linked_count] = (struct linked){.holder = 0};
+    s->linked[s->linked_count] = (struct linked){.consumer = 0};
     return ++s->linked_count;
 }
 
@@ -63,26 +63,26 @@ bind_id(struct sim *s, uint64_t number, const struct uuid *id)
 }
 
 static void
-told_delivery(struct sim *s, const struct sim_conn *conn, const struct delivery *d)
+reported_delivery(struct sim *s, const struct sim_conn *conn, const struct delivery *d)
 {
     const struct link_client *l = &s->clients[conn->client].link;
     unsigned long long number = get_u64(d->body->data);
     struct linked *m = bind_id(s, number, &d->id);
-    const struct sim_conn *holder = sim_conn_find(s, m->holder);
+    const struct sim_conn *consumer = sim_conn_find(s, m->consumer);
     sim_say(s, "n%u -> c%u: l%llu, delivery %u", conn->node, conn->client, number,
             d->deliveries);
-    bool is_kept = m->holder_reign == conn->reign ||
-                   (m->has_passed && !stay_may_be_undone(s) && holder != NULL &&
-                    holder->heard_reign == conn->reign);
-    if (holder != NULL && holder->is_server_open && holder->learned_us == 0 &&
-        holder->reign == conn->reign && is_kept && !m->has_twin)
+    bool is_kept = m->consumer_epoch == conn->epoch ||
+                   (m->has_passed && !stay_may_be_undone(s) && consumer != NULL &&
+                    consumer->heard_epoch == conn->epoch);
+    if (consumer != NULL && consumer->is_server_open && consumer->learned_us == 0 &&
+        consumer->epoch == conn->epoch && is_kept && !m->has_twin)
         sim_violation(s, "one-link: l%llu is held by client %u", number,
-                      holder->client);
+                      consumer->client);
     if (m->is_gone && !m->has_twin)
         sim_violation(s, "gone: l%llu was finished and is given again", number);
-    m->is_gone = l->is_taking;
-    m->holder = conn->number;
-    m->holder_reign = conn->reign;
+    m->is_gone = l->is_presettled;
+    m->consumer = conn->number;
+    m->consumer_epoch = conn->epoch;
     m->has_passed = false;
     s->counts.linked++;
 }
@@ -95,7 +95,7 @@ links_passed(struct sim *s, const struct sim_conn *conn, const struct delivery *
     if (conn->emitted > s->clients[conn->client].link.limit)
         sim_violation(s, "credit: client %u is sent l%llu without", conn->client,
                       number);
-    m->has_passed = m->has_passed || m->holder == conn->number;
+    m->has_passed = m->has_passed || m->consumer == conn->number;
 }
 
 /* One of an earlier leader waits for its node; any other goes at once. */
@@ -103,7 +103,7 @@ static uint64_t
 kept_until_ms(const struct session *x, uint64_t began_ms)
 {
     bool is_awaited = x->saved_ms <= began_ms;
-    return (is_awaited ? began_ms + LIMIT_STAY_MS : x->saved_ms) + 1000;
+    return (is_awaited ? began_ms + LIMIT_FAILOVER_WAIT_MS : x->saved_ms) + 1000;
 }
 
 /* began_ms: of the reign; 0: it is the end, and there may be none at all. */
@@ -111,35 +111,35 @@ static void
 check_given_back(struct sim *s, const struct state *state, uint64_t began_ms)
 {
     const struct queue *q = state_queue_by_name(state, slice_from_text(LINKS_QUEUE));
-    for (struct tree_node *n = q == NULL ? NULL : tree_first(&q->line); n != NULL;
-         n = tree_next(n)) {
-        const struct session *x = CONTAINER_OF(n, struct session, in_line);
+    for (struct tree_node *n = q == NULL ? NULL : tree_first(&q->session_order);
+         n != NULL; n = tree_next(n)) {
+        const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
         if (began_ms == 0 ||
-            (x->is_saved && state->stamp_ms > kept_until_ms(x, began_ms)))
+            (x->is_saved && state->timestamp_ms > kept_until_ms(x, began_ms)))
             sim_violation(s, "given-back: link %llu is over and still there",
                           (unsigned long long)x->number);
     }
 }
 
 void
-links_told(struct sim *s, const struct sim_conn *conn, const struct parcel *parcel)
+links_reported(struct sim *s, const struct sim_conn *conn, const struct rpc_msg *rpc)
 {
-    if (parcel->kind == PARCEL_DELIVERY)
-        told_delivery(s, conn, CONTAINER_OF(parcel, struct delivery, parcel));
-    if (parcel->kind > PARCEL_REFUSED)
+    if (rpc->kind == RPC_DELIVERY)
+        reported_delivery(s, conn, CONTAINER_OF(rpc, struct delivery, rpc));
+    if (rpc->kind > RPC_REFUSED)
         return;
-    const struct request *r = CONTAINER_OF(parcel, struct request, parcel);
+    const struct request *r = CONTAINER_OF(rpc, struct request, rpc);
     uint64_t number;
     memcpy(&number, r->context, sizeof number);
     if (r->reply.code != 0)
         return;
-    if (parcel->kind == PARCEL_PUBLISH) {
+    if (rpc->kind == RPC_PUBLISH) {
         bind_id(s, number, &r->reply.id)->is_confirmed = true;
         if (!conn->is_from_log)
             check_given_back(s, replica_state(s->nodes[conn->leader].replica),
-                             s->reigns[conn->reign].began_ms);
+                             s->epochs[conn->epoch].began_ms);
     }
-    if (parcel->kind == PARCEL_SETTLE && r->settle.outcome <= OUTCOME_ACK)
+    if (rpc->kind == RPC_SETTLE && r->settle.outcome <= OUTCOME_ACK)
         links_message(s, number)->is_gone = true;
 }
 

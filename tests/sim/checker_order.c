@@ -13,7 +13,7 @@
 #include "words.h"
 
 /* With more messages than that it would take too long to look at all. */
-#define LOOK_MOST 500
+#define LOOK_MAX 500
 
 static struct sim *world; /* a process runs one */
 
@@ -45,7 +45,7 @@ check_order(const struct message *m, uint64_t now_ms)
     for (struct tree_node *n = tree_first(&m->queue->messages); n != NULL;
          n = tree_next(n)) {
         const struct message *other = CONTAINER_OF(n, struct message, in_ids);
-        if (other->place == PLACE_WAITING && other->ready_ms <= now_ms &&
+        if (other->state == MESSAGE_WAITING && other->ready_ms <= now_ms &&
             goes_before(other, m))
             sim_violation(world,
                           "order: the message of order %llu is given out, and that of "
@@ -70,12 +70,12 @@ __wrap_message_assign(struct state *s,
                       struct session *to,
                       uint64_t now_ms)
 {
-    if (s->journal != NULL && m->queue->messages.count <= LOOK_MOST)
+    if (s->undo_log != NULL && m->queue->messages.count <= LOOK_MAX)
         check_order(m, now_ms);
     if (m->fields.ttl_ms != 0 && now_ms >= m->fields.received_ms + LINKS_TTL_MS)
         sim_violation(world, "not-late: a message is given after its time to live");
-    if (seat_of(to) != NULL && seat_of(to)->client != NULL)
-        unresponsive_check_delivery(world, s, seat_of(to)->client->origin);
+    if (consumer_of(to) != NULL && consumer_of(to)->client != NULL)
+        unresponsive_check_delivery(world, s, consumer_of(to)->client->origin);
     __real_message_assign(s, m, to, now_ms);
 }
 
@@ -104,9 +104,9 @@ check_retention(const struct message *m, uint64_t now_ms)
 {
     uint64_t keep_ms = 1000 * pull_world(world).retention_secs;
     uint64_t since_ms = m->fields.received_ms;
-    for (uint8_t i = 0; m->trail != NULL && i < m->trail->count; i++)
-        if (m->trail->events[i].kind == TRAIL_REDRIVEN)
-            since_ms = m->trail->events[i].at_ms + 1000;
+    for (uint8_t i = 0; m->history != NULL && i < m->history->count; i++)
+        if (m->history->events[i].kind == MSG_HISTORY_REDRIVEN)
+            since_ms = m->history->events[i].at_ms + 1000;
     if (keep_ms != 0 && now_ms > since_ms + keep_ms)
         sim_violation(world, "not-late: a message is given %llu ms after its retention",
                       (unsigned long long)(now_ms - since_ms - keep_ms));
@@ -128,13 +128,13 @@ __wrap_message_lease(struct state *s,
                      uint64_t now_ms)
 {
     uint64_t mode = m->queue->settings[SETTING_KEY_MODE];
-    if (s->journal != NULL && mode == KEY_MODE_NONE)
+    if (s->undo_log != NULL && mode == KEY_MODE_NONE)
         check_order(m, now_ms);
-    if (s->journal != NULL && mode == KEY_MODE_FAIR)
+    if (s->undo_log != NULL && mode == KEY_MODE_FAIR)
         check_fair(m, now_ms);
     if (m->queue->subscription == NULL)
         check_retention(m, now_ms);
-    else if (s->journal != NULL)
+    else if (s->undo_log != NULL)
         topics_giving(world, m);
     __real_message_lease(s, m, lease, now_ms);
 }

@@ -25,9 +25,9 @@
 
 struct pulled {
     struct uuid id;
-    uint64_t told_us;  /* its send was confirmed, 0 = not */
-    uint64_t until_ms; /* its holder has it until then */
-    uint64_t ready_ms; /* nobody is given it before; 0 = not known */
+    uint64_t reported_us; /* its send was confirmed, 0 = not */
+    uint64_t until_ms;    /* its holder has it until then */
+    uint64_t ready_ms;    /* nobody is given it before; 0 = not known */
     uint32_t delay_secs;
     uint32_t given;      /* times that it has left for somebody */
     uint32_t deliveries; /* as it said the last time */
@@ -57,7 +57,7 @@ pull_world(const struct sim *s)
     return (struct pull_world){
         .key_mode = (enum key_mode)(bits % 4),
         .has_runs = has_runs,
-        .kind = bits / 8 % 2 == 0 ? RUN_MOVE : RUN_REDRIVE,
+        .kind = bits / 8 % 2 == 0 ? TASK_MOVE : TASK_REDRIVE,
         .deliveries = has_runs ? 1 + (bits % 5 == 0) : 3,
         .retention_secs = bits % 3 == 2 ? 4 : 0,
     };
@@ -86,7 +86,7 @@ pull_publish(struct sim *s, uint32_t delay_secs)
 
 /* The last letter is the message's key. */
 void
-pull_fill(const struct sim *s, uint64_t key, struct call_send *send)
+pull_fill(const struct sim *s, uint64_t key, struct api_send *send)
 {
     send->dedup_size =
         (uint8_t)snprintf(send->dedup, sizeof send->dedup, "p%010llu%c",
@@ -132,7 +132,7 @@ by_id(const struct sim *s, const struct uuid *id)
 }
 
 uint32_t
-pull_given(const struct sim *s, const struct call_message *m)
+pull_given(const struct sim *s, const struct api_message *m)
 {
     return by_body(s, m->body)->given;
 }
@@ -150,12 +150,14 @@ pull_is_short(const struct sim *s)
 /* Given back, it may be anybody's at once; so may one whose lease was over and went
  * on by this. */
 void
-pull_try(struct sim *s, const struct sim_client *c, const struct call *call)
+pull_try(struct sim *s,
+         const struct sim_client *c,
+         const struct api_request *api_request)
 {
-    struct pulled *m = by_id(s, &call->handles[0].id);
-    if (call->verb == CALL_DELETE)
+    struct pulled *m = by_id(s, &api_request->handles[0].id);
+    if (api_request->operation == API_DELETE)
         m->is_tried = true;
-    else if (call->handle_secs[0] == 0 && c->pull.given == m->given)
+    else if (api_request->handle_secs[0] == 0 && c->pull.given == m->given)
         m->until_ms = m->ready_ms = 0;
 }
 
@@ -179,7 +181,7 @@ static void
 check_given(struct sim *s,
             const struct sim_client *c,
             struct pulled *m,
-            const struct call_message *got,
+            const struct api_message *got,
             uint64_t secs)
 {
     unsigned long long key = key_of(s, m);
@@ -207,8 +209,8 @@ check_given(struct sim *s,
 static bool
 was_redriven(const struct message *m)
 {
-    for (uint8_t i = 0; m->trail != NULL && i < m->trail->count; i++)
-        if (m->trail->events[i].kind == TRAIL_REDRIVEN)
+    for (uint8_t i = 0; m->history != NULL && i < m->history->count; i++)
+        if (m->history->events[i].kind == MSG_HISTORY_REDRIVEN)
             return true;
     return false;
 }
@@ -217,10 +219,10 @@ was_redriven(const struct message *m)
 static bool
 lives_before(const struct queue *q, const struct pulled *other, const struct pulled *m)
 {
-    if (other->told_us == 0 || uuid_compare(&other->id, &m->id) >= 0)
+    if (other->reported_us == 0 || uuid_compare(&other->id, &m->id) >= 0)
         return false;
     const struct message *earlier = queue_message(q, &other->id);
-    return earlier != NULL && earlier->place != PLACE_DEAD && !was_redriven(earlier);
+    return earlier != NULL && earlier->state != MESSAGE_DEAD && !was_redriven(earlier);
 }
 
 /* Against the others of its key, when it is given at begin_ms. */
@@ -263,20 +265,24 @@ hold(const struct sim *s, struct pulled *m, uint64_t until_ms)
 /* Returns true if SQS would confirm this delete because the message does not exist. In
  * MODE_CHAOS a crash can undo the removal of an expired message, which is not synced. */
 static bool
-is_repeated_delete(const struct sim *s, const struct call *call)
+is_repeated_delete(const struct sim *s, const struct api_request *api_request)
 {
-    return call->verb == CALL_DELETE && (call->flags & CALL_TAKES_OVERDUE) != 0 &&
-           call->results[0].code == FAILURE_GONE &&
+    return api_request->operation == API_DELETE &&
+           (api_request->flags & API_ACCEPTS_OVERDUE) != 0 &&
+           api_request->results[0].code == FAILURE_GONE &&
            (s->options.mode == MODE_KILLS || pull_world(s).retention_secs == 0);
 }
 
 static void
-told_settle(struct sim *s, const struct sim_client *c, const struct call *call)
+reported_settle(struct sim *s,
+                const struct sim_client *c,
+                const struct api_request *api_request)
 {
-    struct pulled *m = by_id(s, &call->handles[0].id);
-    bool is_done = call->results[0].code == 0;
-    bool is_late_delete = is_repeated_delete(s, call) ||
-                          (is_done && (call->flags & CALL_ACCEPTS_OLD_HANDLE) != 0);
+    struct pulled *m = by_id(s, &api_request->handles[0].id);
+    bool is_done = api_request->results[0].code == 0;
+    bool is_late_delete =
+        is_repeated_delete(s, api_request) ||
+        (is_done && (api_request->flags & API_ACCEPTS_OLD_HANDLE) != 0);
     if (is_late_delete && !m->is_gone) {
         m->is_gone = true;
         m->late_delete_us = s->now_us;
@@ -289,30 +295,33 @@ told_settle(struct sim *s, const struct sim_client *c, const struct call *call)
                       "void-handle: client %u was given p%llu as the %uth and acts on "
                       "it; it was given %u times",
                       c->id, (unsigned long long)key_of(s, m), c->pull.given, m->given);
-    if (call->verb == CALL_DELETE)
+    if (api_request->operation == API_DELETE)
         m->is_gone = true;
-    else if (call->handle_secs[0] > 0)
-        hold(s, m, call->results[0].until_ms);
+    else if (api_request->handle_secs[0] > 0)
+        hold(s, m, api_request->results[0].until_ms);
 }
 
 void
-pull_told(struct sim *s, const struct sim_conn *conn, const struct call *call)
+pull_reported(struct sim *s,
+              const struct sim_conn *conn,
+              const struct api_request *api_request)
 {
     const struct sim_client *c = &s->clients[conn->client];
     sim_say(s, "n%u -> c%u: call %u: %u, %u, %u messages", conn->node, c->id,
-            call->verb, call->code, call->results == NULL ? 0 : call->results[0].code,
-            call->message_count);
-    if (call->code != 0)
+            api_request->operation, api_request->code,
+            api_request->results == NULL ? 0 : api_request->results[0].code,
+            api_request->message_count);
+    if (api_request->code != 0)
         return; /* the queue was lost with its leader */
     s->counts.calls++;
-    if (call->verb == CALL_SEND && call->results[0].code == 0) {
+    if (api_request->operation == API_SEND && api_request->results[0].code == 0) {
         struct pulled *m = &s->pulls->all[c->pull.sent - 1];
         s->counts.repeated += !uuid_is_zero(&m->id);
-        bind_id(s, m, &call->results[0].id);
-        m->told_us = s->now_us;
+        bind_id(s, m, &api_request->results[0].id);
+        m->reported_us = s->now_us;
     }
-    for (uint32_t i = 0; i < call->message_count; i++) {
-        const struct call_message *got = &call->messages[i];
+    for (uint32_t i = 0; i < api_request->message_count; i++) {
+        const struct api_message *got = &api_request->messages[i];
         struct pulled *m = by_body(s, got->body);
         if (m == NULL)
             sim_violation(s, "no-phantom: a call gives what nobody sent");
@@ -320,20 +329,20 @@ pull_told(struct sim *s, const struct sim_conn *conn, const struct call *call)
                 (unsigned long long)key_of(s, m), (unsigned long long)got->until_ms,
                 got->deliveries);
         bind_id(s, m, &got->handle.id);
-        if (call->verb == CALL_PEEK)
+        if (api_request->operation == API_PEEK)
             continue;
-        check_given(s, c, m, got, call->lease_secs);
+        check_given(s, c, m, got, api_request->lease_secs);
         m->deliveries = got->deliveries;
         m->lease = got->handle.lease;
-        check_key(s, conn, m, got->until_ms - 1000 * call->lease_secs);
+        check_key(s, conn, m, got->until_ms - 1000 * api_request->lease_secs);
         m->given++;
         hold(s, m, got->until_ms);
         s->counts.leased++;
     }
-    if (call->verb == CALL_DELETE || call->verb == CALL_EXTEND)
-        told_settle(s, c, call);
-    for (uint32_t i = 0; i < call->run_count; i++)
-        runs_told(s, c, &call->runs[i]);
+    if (api_request->operation == API_DELETE || api_request->operation == API_EXTEND)
+        reported_settle(s, c, api_request);
+    for (uint32_t i = 0; i < api_request->task_count; i++)
+        runs_reported(s, c, &api_request->tasks[i]);
 }
 
 /* Leases from 64 on are not tracked. */
@@ -353,9 +362,10 @@ check_undelivered(struct sim *s, const struct pulled *m)
 }
 
 void
-pull_passed(struct sim *s, const struct call *reply)
+pull_passed(struct sim *s, const struct api_request *reply)
 {
-    for (uint32_t i = 0; reply->verb == CALL_RECEIVE && i < reply->message_count; i++) {
+    for (uint32_t i = 0; reply->operation == API_RECEIVE && i < reply->message_count;
+         i++) {
         struct pulled *m = by_body(s, reply->messages[i].body);
         if (m == NULL)
             continue;
@@ -371,12 +381,12 @@ pull_released(struct sim *s, const struct message *released)
     if (m == NULL)
         return;
     sim_say(s, "p%llu is released as undelivered", (unsigned long long)key_of(s, m));
-    m->released_leases |= lease_bit(released->given.lease);
+    m->released_leases |= lease_bit(released->delivery.lease);
     check_undelivered(s, m);
 }
 
 void
-pull_revoked(struct sim *s, const struct call *reply)
+pull_revoked(struct sim *s, const struct api_request *reply)
 {
     for (uint32_t i = 0; i < reply->message_count; i++) {
         struct pulled *m = by_body(s, reply->messages[i].body);
@@ -396,10 +406,11 @@ pull_finish(struct sim *s, const struct state *state)
         bool is_there =
             q != NULL && (queue_message(q, &m->id) != NULL ||
                           queue_message(pull_source(state, q), &m->id) != NULL);
-        if (m->told_us != 0 && !m->is_tried && !is_there &&
+        if (m->reported_us != 0 && !m->is_tried && !is_there &&
             pull_world(s).retention_secs == 0)
             sim_violation(s, "no-loss: p%llu, confirmed at %llu us, is gone",
-                          (unsigned long long)i + 1, (unsigned long long)m->told_us);
+                          (unsigned long long)i + 1,
+                          (unsigned long long)m->reported_us);
         if (m->is_gone && is_there)
             sim_violation(s, "gone: p%llu was finished and is there",
                           (unsigned long long)i + 1);

@@ -16,20 +16,20 @@
 static bool
 was_dead_at(const struct message *m, uint64_t at_ms)
 {
-    if (m->place == PLACE_DEAD)
+    if (m->state == MESSAGE_DEAD)
         return m->dead_ms <= at_ms;
-    return m->given.origin != 0 && m->ready_ms <= at_ms;
+    return m->delivery.source_queue != 0 && m->ready_ms <= at_ms;
 }
 
 static void
 check_leaving(struct sim *s, const struct message *m, uint64_t now_ms)
 {
-    const struct queue_run *run = run_running(m->queue, pull_world(s).kind);
-    if (run == NULL || !was_dead_at(m, run->started_ms))
+    const struct queue_task *task = task_running(m->queue, pull_world(s).kind);
+    if (task == NULL || !was_dead_at(m, task->started_ms))
         sim_violation(s, "run-scope: a message is moved that is part of no run");
-    if (run->rate != 0 &&
-        1000 * (run->moved + 1) > run->rate * (now_ms - run->started_ms))
-        sim_violation(s, "run-rate: more than %u messages a second", run->rate);
+    if (task->rate != 0 &&
+        1000 * (task->moved + 1) > task->rate * (now_ms - task->started_ms))
+        sim_violation(s, "run-rate: more than %u messages a second", task->rate);
     s->counts.moved++;
 }
 
@@ -58,8 +58,8 @@ __wrap_message_redrive(struct state *s,
         return;
     }
     /* That of a follower may be higher, after a rollback. */
-    uint64_t next_order = s->journal != NULL ? to->next_order : 0;
-    if (s->journal != NULL)
+    uint64_t next_order = s->undo_log != NULL ? to->next_order : 0;
+    if (s->undo_log != NULL)
         check_leaving(checker_world(), m, now_ms);
     __real_message_redrive(s, m, to, order, now_ms);
     if (m->deliveries != 0 || m->order < next_order ||
@@ -70,17 +70,17 @@ __wrap_message_redrive(struct state *s,
 }
 
 void
-runs_told(struct sim *s, const struct sim_client *c, const struct queue_run *run)
+runs_reported(struct sim *s, const struct sim_client *c, const struct queue_task *task)
 {
-    const struct queue_run *before = &c->pull.run;
-    if (uuid_compare(&run->id, &before->id) != 0)
+    const struct queue_task *before = &c->pull.run;
+    if (uuid_compare(&task->id, &before->id) != 0)
         return;
-    bool is_same = run->state == before->state && run->moved == before->moved;
-    if (run->moved < before->moved || (before->state != RUN_RUNNING && !is_same))
+    bool is_same = task->state == before->state && task->moved == before->moved;
+    if (task->moved < before->moved || (before->state != TASK_RUNNING && !is_same))
         sim_violation(
             s, "run-told: client %u knew state %u with %llu moved, now %u with %llu",
-            c->id, before->state, (unsigned long long)before->moved, run->state,
-            (unsigned long long)run->moved);
+            c->id, before->state, (unsigned long long)before->moved, task->state,
+            (unsigned long long)task->moved);
 }
 
 void
@@ -90,14 +90,14 @@ runs_look(struct sim *s, const struct state *state)
     if (q == NULL)
         return;
     const struct queue *source = pull_source(state, q);
-    const struct queue_run *run = run_by_age(source, 0);
+    const struct queue_task *task = task_by_age(source, 0);
     struct tree_node *n = tree_first(source == q ? &q->dead : &source->messages);
     for (; n != NULL; n = tree_next(n)) {
         const struct message *m = CONTAINER_OF(n, struct message, in_ids);
         if (source != q && queue_message(q, &m->id) != NULL)
             sim_violation(s, "one-place: a message is in both queues");
-        if (run != NULL && run->state == RUN_FINISHED &&
-            !message_is_expired(m, run->ended_ms) && was_dead_at(m, run->started_ms))
+        if (task != NULL && task->state == TASK_FINISHED &&
+            !message_is_expired(m, task->ended_ms) && was_dead_at(m, task->started_ms))
             sim_violation(s, "run-ends: a finished run has left a message behind");
     }
 }
@@ -105,6 +105,6 @@ runs_look(struct sim *s, const struct state *state)
 void
 runs_finish(struct sim *s, const struct queue *source)
 {
-    if (run_running(source, pull_world(s).kind) != NULL)
+    if (task_running(source, pull_world(s).kind) != NULL)
         sim_violation(s, "run-ends: a run is still running at the end");
 }

@@ -83,9 +83,9 @@ count_tree(const struct tree *tree, uint64_t now_ms, uint64_t *columns)
     for (struct tree_node *t = tree_first(tree); t != NULL; t = tree_next(t)) {
         const struct message *m = CONTAINER_OF(t, struct message, in_ids);
         columns[0]++;
-        columns[5] += m->place == PLACE_HELD;
-        columns[6] += m->place == PLACE_DEAD;
-        columns[7] += m->place == PLACE_WAITING && m->ready_ms > now_ms;
+        columns[5] += m->state == MESSAGE_UNACKED;
+        columns[6] += m->state == MESSAGE_DEAD;
+        columns[7] += m->state == MESSAGE_WAITING && m->ready_ms > now_ms;
         columns[8] += m->fields.durability > 0;
     }
 }
@@ -102,8 +102,9 @@ check_counters(struct sim *s, struct sim_node *n)
     broker_queue_live(b, q, &live);
     count_tree(&q->messages, broker_cluster_time_ms(b), columns);
     count_tree(&q->dead, 0, columns);
-    for (struct tree_node *t = tree_first(&q->line); t != NULL; t = tree_next(t))
-        columns[3] += CONTAINER_OF(t, struct session, in_line)->is_saved;
+    for (struct tree_node *t = tree_first(&q->session_order); t != NULL;
+         t = tree_next(t))
+        columns[3] += CONTAINER_OF(t, struct session, in_session_order)->is_saved;
     static const int counted[] = {0, 3, 5, 6, 7, 8};
     for (size_t i = 0; i < sizeof counted / sizeof counted[0]; i++)
         if (columns[counted[i]] != live.columns[counted[i]])
@@ -122,7 +123,7 @@ checker_node(struct checker *k, struct sim *s, struct sim_node *n)
     const struct state *state = replica_state(n->replica);
     if (is_one_history(s) && !mutant_breaks(BROKEN_CHAIN)) {
         reach(h, log.applied_index);
-        compare(s, n, &h->chains[log.applied_index], log.chain, "history");
+        compare(s, n, &h->chains[log.applied_index], log.applied_hash, "history");
     }
     oracle_members(s, n);
     char fault[STATE_FAULT_BYTES];
@@ -147,11 +148,11 @@ checker_node(struct checker *k, struct sim *s, struct sim_node *n)
 void __real_entry_add(struct bytes *out, const struct record *record);
 void __wrap_entry_add(struct bytes *out, const struct record *record);
 
-/* The mutant BROKEN_RECEIPT leaves logged replies out of the entry. */
+/* The mutant BROKEN_LOGGED_REPLY leaves logged replies out of the entry. */
 void
 __wrap_entry_add(struct bytes *out, const struct record *record)
 {
-    if (record->type != RECORD_RECEIPTS || !mutant_breaks(BROKEN_RECEIPT))
+    if (record->type != RECORD_LOGGED_REPLIES || !mutant_breaks(BROKEN_LOGGED_REPLY))
         __real_entry_add(out, record);
 }
 
@@ -189,7 +190,7 @@ is_majority_fit(const struct sim *s)
 /* Everybody is there, gated or not: where none is blank, the best log leads (relaxed
  * rule of the gate). */
 static bool
-is_whole(const struct sim *s)
+is_complete(const struct sim *s)
 {
     for (uint32_t i = 1; i <= s->node_count; i++) {
         struct sim_node n = s->nodes[i];
@@ -213,7 +214,7 @@ checker_service(struct sim *s)
     for (uint32_t i = 1; i <= s->node_count; i++)
         if (s->nodes[i].is_alive && s->nodes[i].is_serving)
             s->served_us = s->now_us;
-    bool is_soon = is_whole(s);
+    bool is_soon = is_complete(s);
     if (!is_clear || (!is_soon && !is_majority_fit(s)))
         s->served_us = s->now_us;
     if (s->now_us > s->served_us + SERVICE_US)
@@ -275,10 +276,10 @@ check_convergence(struct sim *s, const struct sim_node *leader)
         if (!n->is_alive)
             sim_violation(s, "the end: node %u is down", n->id);
         rlog_get_status(replica_rlog(n->replica), &log);
-        if (log.is_gated)
+        if (log.is_recovering)
             sim_violation(s, "the end: node %u is still gated", n->id);
         if (log.applied_index != want.applied_index ||
-            (log.chain != want.chain && !mutant_breaks(BROKEN_CHAIN)))
+            (log.applied_hash != want.applied_hash && !mutant_breaks(BROKEN_CHAIN)))
             sim_violation(s, "the end: node %u is at %llu, leader %u at %llu", n->id,
                           (unsigned long long)log.applied_index, leader->id,
                           (unsigned long long)want.applied_index);
@@ -296,7 +297,7 @@ static void
 check_there(struct sim *s, struct known *m, const struct message *found)
 {
     unsigned long long key = m->key;
-    bool is_dead = found->place == PLACE_DEAD;
+    bool is_dead = found->state == MESSAGE_DEAD;
     m->is_seen = true;
     if (is_dead && m->fields.durability == 0)
         sim_violation(s, "the end: m%llu is dead and has durability 0", key);
@@ -328,13 +329,13 @@ static void
 check_missing(struct sim *s, const struct known *m)
 {
     bool is_dead = m->gone == GONE_NACK || m->gone == GONE_MOVED;
-    if (m->is_seen || m->told_us == 0 || m->fields.durability == 0 ||
+    if (m->is_seen || m->reported_us == 0 || m->fields.durability == 0 ||
         !checker_is_sure(s, m))
         return;
     if (m->tries == 0)
         sim_violation(s, "no-loss: m%llu (d%u, confirmed at %llu us) is gone",
                       (unsigned long long)m->key, m->fields.durability,
-                      (unsigned long long)m->told_us);
+                      (unsigned long long)m->reported_us);
     if (is_dead && m->dlq_tries == 0)
         sim_violation(s,
                       "no-loss: m%llu (d%u) was put into the dead letter queue at %llu "
@@ -369,7 +370,7 @@ checker_finish(struct checker *k, struct sim *s)
     check_tree(k, s, &q->dead);
     for (uint64_t key = 1; key <= checker_count(k); key++)
         check_missing(s, checker_known(k, key));
-    if (tree_first(&q->line) != NULL)
+    if (tree_first(&q->session_order) != NULL)
         sim_violation(s, "the end: a session is left");
     struct tree_node *left = tree_first(&q->messages);
     if (left != NULL)

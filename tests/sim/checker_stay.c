@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define STAY_US (UINT64_C(1000) * LIMIT_STAY_MS)
+#define STAY_US (UINT64_C(1000) * LIMIT_FAILOVER_WAIT_MS)
 
 bool
 stay_may_be_undone(const struct sim *s)
@@ -38,14 +38,14 @@ checker_silent(struct sim *s, struct sim_node *n)
 /* --- What is asked again --- */
 
 void
-checker_asked(struct checker *k, struct sim *s, const struct parcel *parcel)
+checker_asked(struct checker *k, struct sim *s, const struct rpc_msg *rpc)
 {
-    const struct request *r = (const struct request *)(const void *)parcel;
-    struct sim_conn *conn = sim_conn_find(s, parcel->conn);
-    const struct blob *body = parcel->kind == PARCEL_PUBLISH ? r->publish.body
-                              : parcel->kind == PARCEL_LOGIN ? r->login->publish.body
-                              : parcel->kind == PARCEL_ADMIN ? r->admin->publish.body
-                                                             : NULL;
+    const struct request *r = (const struct request *)(const void *)rpc;
+    struct sim_conn *conn = sim_conn_find(s, rpc->conn);
+    const struct blob *body = rpc->kind == RPC_PUBLISH ? r->publish.body
+                              : rpc->kind == RPC_LOGIN ? r->login->publish.body
+                              : rpc->kind == RPC_ADMIN ? r->admin->publish.body
+                                                       : NULL;
     enum client_kind kind = s->clients[conn->client].kind;
     if (body != NULL && kind == CLIENT_COPY_PUBLISHER)
         copy_asked(s, conn, body);
@@ -65,7 +65,7 @@ checker_ask_again(struct sim *s, const struct sim_conn *conn, const struct op *o
         op->message->is_refused = false;
     if (!sim_conn_listens(conn))
         return;
-    client_op(c, op->number)->is_told = false;
+    client_op(c, op->number)->is_reported = false;
     if (op->kind == OP_LOGIN && !op->is_resume)
         checker_end_chain(s->checker, c);
 }
@@ -78,7 +78,7 @@ note_given_up(struct sim *s, const struct sim_node *leader, struct sim_node *n)
     n->was_given_up = true;
     for (uint64_t i = 0; i < s->conn_count; i++) {
         struct sim_conn *c = s->conns[i];
-        if (c->node != n->id || c->reign != leader->reign)
+        if (c->node != n->id || c->epoch != leader->epoch)
             continue;
         c->was_given_up = true;
         sim_conn_learned(s, c);
@@ -91,7 +91,7 @@ stay_event(struct sim *s, struct sim_node *n, const char *event, const char *fie
     if (strcmp(event, "gateway.lost") == 0)
         note_given_up(s, n, &s->nodes[strtoul(fields + strlen("peer="), NULL, 10)]);
     if (strcmp(event, "clients.closed") == 0 && strstr(fields, "given this node up"))
-        n->is_told_gone = n->was_given_up;
+        n->is_reported_gone = n->was_given_up;
     if (strcmp(event, "snapshot.restored") == 0 && n->replica != NULL)
         n->is_blind = true;
 }
@@ -100,9 +100,9 @@ stay_event(struct sim *s, struct sim_node *n, const char *event, const char *fie
 static bool
 is_late(const struct sim *s, const struct sim_conn *c, uint64_t limit_us)
 {
-    return c->heard_reign < s->reign_count &&
+    return c->heard_epoch < s->epoch_count &&
            s->now_us + LATE_FRAME_US + sim_clock_gain_us(s) >
-               sim_reign_over_us(s, c->heard_reign) + limit_us;
+               sim_epoch_over_us(s, c->heard_epoch) + limit_us;
 }
 
 void
@@ -112,12 +112,12 @@ stay_closed_by_leader(struct sim *s, const struct sim_conn *c)
     bool is_link = client->kind == CLIENT_LINK;
     bool has_session =
         client->kind == CLIENT_SUBSCRIBER || (is_link && !client->link.is_producer);
-    bool is_attached = c->attached_reign == c->reign;
+    bool is_attached = c->attached_epoch == c->epoch;
     if (!is_link && s->rotated_us[c->role] != 0 &&
         s->rotated_us[c->role] + STAY_US >= c->opened_us)
         return; /* its password may be the old one */
     if (is_attached && client->kind == CLIENT_COPY_SUBSCRIBER &&
-        s->reigns[c->reign].has_copied)
+        s->epochs[c->epoch].has_copied)
         return;
     if (is_attached && has_session &&
         (c->was_given_up || stay_may_be_undone(s) ||
@@ -146,7 +146,7 @@ stay_closed_by_node(struct sim *s, const struct sim_conn *c)
 {
     struct sim_node *n = &s->nodes[c->node];
     s->counts.closed++;
-    if (n->is_told_gone || s->now_us + 1000 >= n->welcomed_us + STAY_US)
+    if (n->is_reported_gone || s->now_us + 1000 >= n->welcomed_us + STAY_US)
         return;
     if (n->is_recovering && (n->is_blind || has_long_reading(&s->clients[c->client])))
         return;
@@ -165,23 +165,23 @@ let_go(struct sim *s, const struct sim_conn *c, const struct uuid *id)
 }
 
 void
-stay_passed(struct sim *s, struct sim_conn *c, const struct parcel *parcel)
+stay_passed(struct sim *s, struct sim_conn *c, const struct rpc_msg *rpc)
 {
-    const void *whole = parcel;
-    const struct request *r = whole;
+    const void *complete = rpc;
+    const struct request *r = complete;
     enum client_kind kind = s->clients[c->client].kind;
-    if (kind == CLIENT_LINK && parcel->kind == PARCEL_DELIVERY)
-        links_passed(s, c, whole);
+    if (kind == CLIENT_LINK && rpc->kind == RPC_DELIVERY)
+        links_passed(s, c, complete);
     if (kind != CLIENT_SUBSCRIBER)
         return;
-    if (parcel->kind == PARCEL_NOTICE)
-        let_go(s, c, &((const struct notice *)whole)->id);
-    if (parcel->kind == PARCEL_SETTLE && r->reply.code == 0)
+    if (rpc->kind == RPC_REVOCATION)
+        let_go(s, c, &((const struct revocation *)complete)->id);
+    if (rpc->kind == RPC_SETTLE && r->reply.code == 0)
         let_go(s, c, &r->settle.id);
     struct known *m =
-        parcel->kind != PARCEL_DELIVERY
+        rpc->kind != RPC_DELIVERY
             ? NULL
-            : checker_by_id(s->checker, &((const struct delivery *)whole)->id);
+            : checker_by_id(s->checker, &((const struct delivery *)complete)->id);
     if (m != NULL && m->got_conn == c->number)
         sim_violation(s, "got-once: m%llu (d%u) comes twice on one connection",
                       (unsigned long long)m->key, m->fields.durability);
@@ -196,17 +196,17 @@ stay_lost(struct sim *s, struct sim_conn *c, const struct uuid *id)
     if (m == NULL || m->fields.durability == 0 || m->last_conn != c->number)
         return;
     c->owed = m;
-    c->owed_reign = c->reign;
+    c->owed_epoch = c->epoch;
 }
 
 void
 stay_check_owed(struct sim *s, const struct sim_conn *c, uint64_t sent_us)
 {
     const struct known *m = c->owed;
-    if (m == NULL || s->is_paced || stay_may_be_undone(s) || sent_us <= c->reign_us ||
-        c->reign == c->owed_reign)
+    if (m == NULL || s->is_paced || stay_may_be_undone(s) || sent_us <= c->epoch_us ||
+        c->epoch == c->owed_epoch)
         return;
-    if (m->last_reign == c->owed_reign && m->tries == 0 && m->redriven_us == 0)
+    if (m->last_epoch == c->owed_epoch && m->tries == 0 && m->redriven_us == 0)
         sim_violation(s, "owed: m%llu is held for client %u, and never comes",
                       (unsigned long long)m->key, c->client);
 }

@@ -21,10 +21,10 @@ is_certainly_there(const struct sim *s,
                    const struct op *op,
                    uint32_t own)
 {
-    if (m->told_us == 0 || m->told_us >= op->sent_us || m->tries > own ||
+    if (m->reported_us == 0 || m->reported_us >= op->sent_us || m->tries > own ||
         m->gone != GONE_NOT || !checker_is_sure(s, m))
         return false;
-    return m->fields.durability > 0 || m->reign == conn->reign;
+    return m->fields.durability > 0 || m->epoch == conn->epoch;
 }
 
 static void
@@ -53,10 +53,10 @@ untry(const struct op *op, bool is_admin, bool is_dead)
 }
 
 static void
-told_settle(struct sim *s,
-            const struct sim_conn *conn,
-            const struct op *op,
-            unsigned code)
+reported_settle(struct sim *s,
+                const struct sim_conn *conn,
+                const struct op *op,
+                unsigned code)
 {
     struct known *m = op->message;
     const struct chain *chain = s->clients[conn->client].chain;
@@ -81,7 +81,7 @@ told_settle(struct sim *s,
     /* An administrator took it and gave it back while its holder was away, and the ack
      * was on its way when that was known. */
     bool is_returned = op->sent_us <= m->redriven_us;
-    bool has_died = m->fields.durability == 0 && m->last_reign != conn->reign;
+    bool has_died = m->fields.durability == 0 && m->last_epoch != conn->epoch;
     if (s->options.mode == MODE_KILLS && op->was_held && m->admin_tries == 0 &&
         !is_returned && !has_died)
         sim_violation(s, "hold-kept: m%llu (d%u): 301 for client %u, which holds it",
@@ -89,11 +89,11 @@ told_settle(struct sim *s,
 }
 
 static void
-told_login(struct checker *k,
-           struct sim *s,
-           const struct sim_conn *conn,
-           const struct op *op,
-           const struct reply *reply)
+reported_login(struct checker *k,
+               struct sim *s,
+               const struct sim_conn *conn,
+               const struct op *op,
+               const struct reply *reply)
 {
     struct sim_client *c = &s->clients[conn->client];
     if (reply->code == FAILURE_SESSION && op->is_resume) {
@@ -114,10 +114,10 @@ told_login(struct checker *k,
 }
 
 static void
-told_capacity(struct sim *s,
-              const struct sim_conn *conn,
-              const struct op *op,
-              unsigned code)
+reported_capacity(struct sim *s,
+                  const struct sim_conn *conn,
+                  const struct op *op,
+                  unsigned code)
 {
     struct chain *chain = s->clients[conn->client].chain;
     if (code != 0)
@@ -128,10 +128,10 @@ told_capacity(struct sim *s,
 }
 
 static void
-told_taken(struct sim *s,
-           const struct sim_conn *conn,
-           const struct op *op,
-           unsigned code)
+reported_taken(struct sim *s,
+               const struct sim_conn *conn,
+               const struct op *op,
+               unsigned code)
 {
     struct known *m = op->message;
     bool is_move = op->command == ADMIN_MOVETODLQ;
@@ -160,7 +160,7 @@ is_certainly_dead(const struct sim *s,
 }
 
 static void
-told_dlq_deleted(struct sim *s, const struct op *op, unsigned code)
+reported_dlq_deleted(struct sim *s, const struct op *op, unsigned code)
 {
     struct known *m = op->message;
     if (code == 0) {
@@ -187,10 +187,10 @@ check_view(struct sim *s, const struct known *m, const struct reply *reply)
 }
 
 static void
-told_read(struct sim *s,
-          const struct sim_conn *conn,
-          const struct op *op,
-          const struct reply *reply)
+reported_read(struct sim *s,
+              const struct sim_conn *conn,
+              const struct op *op,
+              const struct reply *reply)
 {
     const struct known *m = op->message;
     bool is_dlq = op->command == ADMIN_GETDLQMSG;
@@ -216,10 +216,10 @@ told_read(struct sim *s,
 }
 
 static void
-told_list(struct checker *k,
-          struct sim *s,
-          const struct op *op,
-          const struct reply *reply)
+reported_list(struct checker *k,
+              struct sim *s,
+              const struct op *op,
+              const struct reply *reply)
 {
     const struct uuid *before = NULL;
     for (uint32_t i = 0; i < reply->row_count; i++) {
@@ -239,10 +239,10 @@ told_list(struct checker *k,
 }
 
 static void
-told_config(struct checker *k,
-            struct sim *s,
-            const struct op *op,
-            const struct reply *reply)
+reported_config(struct checker *k,
+                struct sim *s,
+                const struct op *op,
+                const struct reply *reply)
 {
     struct checker_config *config = checker_config(k);
     if (reply->code != 0)
@@ -259,7 +259,7 @@ told_config(struct checker *k,
 }
 
 static void
-told_live(struct sim *s, const struct reply *reply)
+reported_live(struct sim *s, const struct reply *reply)
 {
     const uint64_t *live = reply->live;
     if (reply->code != 0 || live[5] + live[6] > live[0] || live[8] > live[0] ||
@@ -269,7 +269,7 @@ told_live(struct sim *s, const struct reply *reply)
 
 /* Some disk must have been full, as its node has said. */
 static void
-told_no_room(struct sim *s, struct known *m)
+reported_no_room(struct sim *s, struct known *m)
 {
     bool is_any_full = false;
     for (uint32_t i = 1; i <= s->node_count; i++)
@@ -283,61 +283,61 @@ told_no_room(struct sim *s, struct known *m)
 }
 
 static void
-told_publish(struct checker *k,
-             struct sim *s,
-             const struct sim_conn *conn,
-             const struct op *op,
-             const struct reply *reply)
+reported_publish(struct checker *k,
+                 struct sim *s,
+                 const struct sim_conn *conn,
+                 const struct op *op,
+                 const struct reply *reply)
 {
-    if (reply->code == FAILURE_NO_ROOM) {
-        told_no_room(s, op->message);
+    if (reply->code == FAILURE_NO_DISK_SPACE) {
+        reported_no_room(s, op->message);
         return;
     }
     if (reply->code != 0)
         sim_violation(s, "publish of m%llu refused with %u", key_of(op->message),
                       reply->code);
-    checker_publish_told(k, s, op->message, conn, &reply->id);
+    checker_publish_reported(k, s, op->message, conn, &reply->id);
 }
 
 static void
-told_admin(struct checker *k,
-           struct sim *s,
-           const struct sim_conn *conn,
-           const struct op *op,
-           const struct reply *reply)
+reported_admin(struct checker *k,
+               struct sim *s,
+               const struct sim_conn *conn,
+               const struct op *op,
+               const struct reply *reply)
 {
     switch (op->command) {
     case ADMIN_ADDMSG:
-        told_publish(k, s, conn, op, reply);
+        reported_publish(k, s, conn, op, reply);
         break;
     case ADMIN_DELMSG:
     case ADMIN_MOVETODLQ:
-        told_taken(s, conn, op, reply->code);
+        reported_taken(s, conn, op, reply->code);
         break;
     case ADMIN_DELDLQMSG:
-        told_dlq_deleted(s, op, reply->code);
+        reported_dlq_deleted(s, op, reply->code);
         break;
     case ADMIN_GETMSG:
     case ADMIN_GETDLQMSG:
-        told_read(s, conn, op, reply);
+        reported_read(s, conn, op, reply);
         break;
     case ADMIN_GETMSGS:
     case ADMIN_GETDLQMSGS:
-        told_list(k, s, op, reply);
+        reported_list(k, s, op, reply);
         break;
     case ADMIN_GETCFG:
     case ADMIN_SETCFG:
-        told_config(k, s, op, reply);
+        reported_config(k, s, op, reply);
         break;
     case ADMIN_GETLIVESTATS:
-        told_live(s, reply);
+        reported_live(s, reply);
         break;
     case ADMIN_GETSTATS:
     case ADMIN_GETUSAGE:
     case ADMIN_REDRIVE:
     case ADMIN_PURGE:
     case ADMIN_AUDIT:
-    case ADMIN_NOTICES:
+    case ADMIN_NOTIFICATIONS:
     case ADMIN_HISTORY:
     case ADMIN_REMOTE:
         break;
@@ -382,48 +382,48 @@ name_of(const struct op *op)
 }
 
 void
-checker_told(struct checker *k,
-             struct sim *s,
-             const struct sim_conn *conn,
-             const struct request *r)
+checker_reported(struct checker *k,
+                 struct sim *s,
+                 const struct sim_conn *conn,
+                 const struct request *r)
 {
     struct sim_client *c = &s->clients[conn->client];
     uint64_t number = 0;
     if (r->context_size == sizeof number)
         memcpy(&number, r->context, sizeof number);
     struct op *op = c->conn == conn ? client_op(c, number) : NULL;
-    if (op == NULL || op->is_told)
+    if (op == NULL || op->is_reported)
         sim_violation(s, "order: client %u is answered twice, or what it did not ask",
                       c->id);
-    op->is_told = true;
+    op->is_reported = true;
     sim_say(s, "n%u -> c%u: %s of m%llu: %u", conn->node, c->id, name_of(op),
             op->message == NULL ? 0 : key_of(op->message), r->reply.code);
-    if (r->parcel.kind != PARCEL_LOGIN && !conn->is_from_log) {
+    if (r->rpc.kind != RPC_LOGIN && !conn->is_from_log) {
         checker_replayed(s, conn);
         stay_check_owed(s, conn, op->sent_us);
     }
     switch (op->kind) {
     case OP_LOGIN:
-        told_login(k, s, conn, op, &r->reply);
+        reported_login(k, s, conn, op, &r->reply);
         break;
     case OP_PUBLISH:
-        told_publish(k, s, conn, op, &r->reply);
+        reported_publish(k, s, conn, op, &r->reply);
         break;
     case OP_SETTLE:
-        told_settle(s, conn, op, r->reply.code);
+        reported_settle(s, conn, op, r->reply.code);
         break;
     case OP_CAPACITY:
-        told_capacity(s, conn, op, r->reply.code);
+        reported_capacity(s, conn, op, r->reply.code);
         break;
     case OP_LOGOUT:
         if (r->reply.code != 0)
             sim_violation(s, "logout refused with %u", r->reply.code);
         break;
     case OP_ADMIN:
-        told_admin(k, s, conn, op, &r->reply);
+        reported_admin(k, s, conn, op, &r->reply);
         break;
     case OP_COPY:
-        copy_told(s, conn, &r->reply);
+        copy_reported(s, conn, &r->reply);
         break;
     }
 }

@@ -56,7 +56,7 @@ check_no_gap(struct sim *s, enum news_role role, bool is_replayed, uint64_t numb
 
 /* Gives its number. */
 static uint64_t
-check_same(struct sim *s, const struct call_message *m)
+check_same(struct sim *s, const struct api_message *m)
 {
     uint64_t number = get_u64(m->body->data);
     if (number > NEWS_MESSAGES || envelope_of(m->body, &m->fields).sequence != number)
@@ -72,7 +72,7 @@ check_same(struct sim *s, const struct call_message *m)
 }
 
 struct news_stream *
-topics_seen(struct sim *s, enum news_role role, const struct call_message *m)
+topics_seen(struct sim *s, enum news_role role, const struct api_message *m)
 {
     uint64_t number = check_same(s, m);
     bool is_replayed = m->fields.is_replayed;
@@ -149,18 +149,18 @@ topics_finish(struct sim *s, const struct state *state)
         const struct queue *q = news_queue(state, role);
         if (q == NULL)
             continue;
-        const struct queue_run *run = run_by_age(q, 0);
+        const struct queue_task *task = task_by_age(q, 0);
         if (q->counts.messages > 0 || q->subscription->fields.is_behind)
             sim_violation(
                 s,
                 "D4: in the end %s has %" PRIu64 " messages, and is %" PRIu64 " behind",
                 q->name, q->counts.messages, subscription_lag(q->subscription));
-        if (run != NULL && run->state != RUN_FINISHED &&
-            (run->state == RUN_RUNNING || !has_lost_archive(s)))
+        if (task != NULL && task->state != TASK_FINISHED &&
+            (task->state == TASK_RUNNING || !has_lost_archive(s)))
             sim_violation(s, "P7: the run of %s has not finished", q->name);
         for (uint64_t i = 1; role != NEWS_LATE && i <= NEWS_KEYS; i++) {
             check_no_gap(s, role, false, s->news->confirmed + i);
-            check_no_gap(s, role, run != NULL, s->news->confirmed + i);
+            check_no_gap(s, role, task != NULL, s->news->confirmed + i);
         }
     }
 }

@@ -18,9 +18,9 @@
 #define ROUNDING_US 2000 /* nodes count whole milliseconds */
 #define RESUME_US   1500000
 
-/* What the checker knew at the last hub_turn() of one leader. */
+/* What the checker knew at the last gateway_leader_tick() of one leader. */
 struct leader_view {
-    uint64_t reign;
+    uint64_t epoch;
     uint64_t checked_us;
     uint64_t stopped_us;                      /* the end of the leader's last own gap */
     uint16_t unresponsive[SIM_NODES_MAX + 1]; /* the origin of such a peer, or 0 */
@@ -39,7 +39,9 @@ unresponsive_record_frame(const struct sim *s, uint32_t from, uint32_t to)
 }
 
 static void
-check_peer(struct sim *s, const struct sim_node *leader, const struct spoke *peer)
+check_peer(struct sim *s,
+           const struct sim_node *leader,
+           const struct gateway_peer *peer)
 {
     struct leader_view *view = &views[leader->id];
     uint64_t up_us = arrived_us[peer->peer][leader->id];
@@ -56,23 +58,23 @@ check_peer(struct sim *s, const struct sim_node *leader, const struct spoke *pee
                       (unsigned)peer->peer, leader->id);
 }
 
-WRAPPED(hub_turn);
+WRAPPED(gateway_leader_tick);
 
 void
-__wrap_hub_turn(struct hub *h, uint64_t now_ms)
+__wrap_gateway_leader_tick(struct leader_side *h, uint64_t now_ms)
 {
     struct sim *s = checker_world();
     const struct sim_node *leader = &s->nodes[h->options.own->options.node];
     struct leader_view *view = &views[leader->id];
-    __real_hub_turn(h, now_ms);
-    if (view->reign != leader->reign)
-        *view = (struct leader_view){.reign = leader->reign};
+    __real_gateway_leader_tick(h, now_ms);
+    if (view->epoch != leader->epoch)
+        *view = (struct leader_view){.epoch = leader->epoch};
     if (s->now_us + ROUNDING_US > view->checked_us + ELECTION_US / 2)
         view->stopped_us = s->now_us;
     view->checked_us = s->now_us;
-    EACH_SPOKE (peer, h)
-        if (peer->peer != 0)
-            check_peer(s, leader, peer);
+    EACH_PEER(peer, h)
+    if (peer->peer != 0)
+        check_peer(s, leader, peer);
 }
 
 void
@@ -81,7 +83,7 @@ unresponsive_check_delivery(struct sim *s, const struct state *state, uint16_t o
     for (uint32_t id = 1; id <= s->node_count && origin != 0; id++) {
         const struct sim_node *n = &s->nodes[id];
         if (n->replica == NULL || replica_state(n->replica) != state ||
-            views[id].reign != n->reign)
+            views[id].epoch != n->epoch)
             continue;
         for (uint32_t peer = 1; peer <= s->node_count; peer++)
             if (views[id].unresponsive[peer] == origin)
@@ -95,7 +97,7 @@ void
 unresponsive_check_ready(struct sim *s, const struct sim_node *n)
 {
     if (n->gateway == NULL || n->epoch_leader == 0 || n->epoch_leader == n->id ||
-        !gateway_status(n->gateway)->takes_clients)
+        !gateway_status(n->gateway)->accepts_clients)
         return;
     if (s->now_us > arrived_us[n->id][n->epoch_leader] + 2 * ELECTION_US)
         sim_violation(s,
@@ -105,28 +107,29 @@ unresponsive_check_ready(struct sim *s, const struct sim_node *n)
 
 /* --- Released messages --- */
 
-WRAPPED(call_new_release);
+WRAPPED(api_new_release);
 
-struct call *
-__wrap_call_new_release(const struct parcel *reply)
+struct api_request *
+__wrap_api_new_release(const struct rpc_msg *reply)
 {
-    struct call *release = __real_call_new_release(reply);
+    struct api_request *release = __real_api_new_release(reply);
     if (release != NULL) {
         words_revoked(checker_world(), reply);
-        pull_revoked(checker_world(), CONTAINER_OF(reply, const struct call, parcel));
+        pull_revoked(checker_world(),
+                     CONTAINER_OF(reply, const struct api_request, rpc));
     }
     return release;
 }
 
-WRAPPED(message_return);
+WRAPPED(message_requeue);
 
 /* A node without an undo log is applying a committed record. */
 void
-__wrap_message_return(struct state *s, struct message *m, struct returning *how)
+__wrap_message_requeue(struct state *s, struct message *m, struct requeue *how)
 {
-    if (s->journal == NULL && how->is_unseen && m->place == PLACE_LEASED)
+    if (s->undo_log == NULL && how->is_unseen && m->state == MESSAGE_LEASED)
         pull_released(checker_world(), m);
-    __real_message_return(s, m, how);
+    __real_message_requeue(s, m, how);
 }
 
 /* --- Mutants --- */
@@ -145,6 +148,6 @@ WRAPPED(channel_first_unsent);
 struct list_node *
 __wrap_channel_first_unsent(struct channel *ch)
 {
-    return mutant_breaks(BROKEN_REVOKE) ? ch->parcels.head.next
+    return mutant_breaks(BROKEN_REVOKE) ? ch->rpcs.head.next
                                         : __real_channel_first_unsent(ch);
 }

@@ -16,7 +16,7 @@ client_op(struct sim_client *c, uint64_t number)
 }
 
 bool
-client_has_room(const struct sim_client *c)
+client_has_capacity(const struct sim_client *c)
 {
     return c->next_op - c->first_op < CLIENT_OPS;
 }
@@ -24,7 +24,7 @@ client_has_room(const struct sim_client *c)
 struct op *
 client_begin(struct sim *s, struct sim_client *c, enum op_kind kind)
 {
-    assert(client_has_room(c));
+    assert(client_has_capacity(c));
     struct op *op = &c->ops[c->next_op % CLIENT_OPS];
     *op = (struct op){.number = c->next_op, .kind = kind, .sent_us = s->now_us};
     c->next_op++;
@@ -32,7 +32,7 @@ client_begin(struct sim *s, struct sim_client *c, enum op_kind kind)
 }
 
 struct request *
-client_request(const struct sim_client *c, const struct op *op, enum parcel_kind kind)
+client_request(const struct sim_client *c, const struct op *op, enum rpc_kind kind)
 {
     struct request *r =
         request_new(kind, c->conn->number, slice_of(&op->number, sizeof op->number));
@@ -43,7 +43,7 @@ client_request(const struct sim_client *c, const struct op *op, enum parcel_kind
 void
 client_send(struct sim *s, struct sim_client *c, struct request *r)
 {
-    sim_conn_send(s, c->conn, &r->parcel);
+    sim_conn_send(s, c->conn, &r->rpc);
 }
 
 void
@@ -80,7 +80,7 @@ client_connect(struct sim *s,
         client_drop(s, c);
         return false;
     }
-    struct request *r = client_request(c, client_begin(s, c, kind), PARCEL_LOGIN);
+    struct request *r = client_request(c, client_begin(s, c, kind), RPC_LOGIN);
     r->login->queue = q->number;
     bool is_copy =
         c->kind == CLIENT_COPY_PUBLISHER || c->kind == CLIENT_COPY_SUBSCRIBER;
@@ -126,7 +126,7 @@ take_reply(struct sim *s, struct sim_client *c, const struct request *r)
                       (unsigned long long)number, (unsigned long long)c->first_op);
     struct op done = *op;
     c->first_op++;
-    bool is_login = done.kind == OP_LOGIN || r->parcel.kind == PARCEL_LOGIN;
+    bool is_login = done.kind == OP_LOGIN || r->rpc.kind == RPC_LOGIN;
     if (is_login && r->reply.code == 0)
         c->is_open = true;
     if (c->kind == CLIENT_SUBSCRIBER)
@@ -134,45 +134,45 @@ take_reply(struct sim *s, struct sim_client *c, const struct request *r)
 }
 
 static void
-take_parcel(struct sim *s, struct sim_client *c, const struct parcel *parcel)
+take_rpc(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
 {
     if (c->kind == CLIENT_LINK) {
-        links_got(s, c, parcel);
+        links_got(s, c, rpc);
         return;
     }
-    switch (parcel->kind) {
-    case PARCEL_LOGIN:
-    case PARCEL_PUBLISH:
-    case PARCEL_SETTLE:
-    case PARCEL_CAPACITY:
-    case PARCEL_LOGOUT:
-    case PARCEL_ADMIN:
-    case PARCEL_REFUSED:
-        take_reply(s, c, (const struct request *)(const void *)parcel);
+    switch (rpc->kind) {
+    case RPC_LOGIN:
+    case RPC_PUBLISH:
+    case RPC_SETTLE:
+    case RPC_CAPACITY:
+    case RPC_LOGOUT:
+    case RPC_ADMIN:
+    case RPC_REFUSED:
+        take_reply(s, c, (const struct request *)(const void *)rpc);
         break;
-    case PARCEL_DELIVERY:
+    case RPC_DELIVERY:
         if ((c->kind != CLIENT_SUBSCRIBER && c->kind != CLIENT_COPY_SUBSCRIBER) ||
             !c->is_open)
             sim_violation(s, "client %u was sent a message before its login", c->id);
         if (c->kind == CLIENT_SUBSCRIBER)
-            subscriber_got(s, c, (const struct delivery *)(const void *)parcel);
+            subscriber_got(s, c, (const struct delivery *)(const void *)rpc);
         break;
-    case PARCEL_NOTICE:
-        checker_noticed(s->checker, c, (const struct notice *)(const void *)parcel);
+    case RPC_REVOCATION:
+        checker_noticed(s->checker, c, (const struct revocation *)(const void *)rpc);
         break;
-    case PARCEL_PUSH:
-    case PARCEL_DRAINED:
-    case PARCEL_PROBE: /* it answers */
-    case PARCEL_CLOSE: /* the hang-up follows */
+    case RPC_PUSH:
+    case RPC_DRAINED:
+    case RPC_PROBE: /* it answers */
+    case RPC_CLOSE: /* the hang-up follows */
         break;
-    case PARCEL_INQUIRY:
-    case PARCEL_CALL:
+    case RPC_ADMIN_REQUEST:
+    case RPC_API_REQUEST:
         (c->kind == CLIENT_TOPIC ? topics_got : pull_got)(
-            s, c, (const struct call *)(const void *)parcel);
+            s, c, (const struct api_request *)(const void *)rpc);
         break;
-    case PARCEL_ATTACH:
-    case PARCEL_CLOSED:
-    case PARCEL_PROGRESS:
+    case RPC_REATTACH:
+    case RPC_CLOSED:
+    case RPC_PROGRESS:
         sim_violation(s, "client %u was sent a signal", c->id);
     }
 }
@@ -213,12 +213,12 @@ sim_client_event(struct sim *s, struct sim_event *e)
             wake(s, c);
         return;
     }
-    uint64_t number = e->type == EVENT_PARCEL ? e->number >> 5 : e->number;
+    uint64_t number = e->type == EVENT_RPC ? e->number >> 5 : e->number;
     struct sim_conn *conn = sim_conn_find(s, number);
-    if (e->type == EVENT_PARCEL) {
+    if (e->type == EVENT_RPC) {
         bool is_there = sim_conn_arrive(conn, e->object);
         if (is_there && c->conn == conn)
-            take_parcel(s, c, e->object);
+            take_rpc(s, c, e->object);
         return;
     }
     if (c->conn == conn) {

@@ -36,10 +36,10 @@ enum op_kind {
 struct op {
     uint64_t number;
     enum op_kind kind;
-    bool is_told;   /* the checker has seen its reply leave */
-    bool is_ack;    /* SETTLE */
-    bool was_held;  /* SETTLE: by all that we know the session held it */
-    bool is_resume; /* LOGIN */
+    bool is_reported; /* the checker has seen its reply leave */
+    bool is_ack;      /* SETTLE */
+    bool was_held;    /* SETTLE: by all that we know the session held it */
+    bool is_resume;   /* LOGIN */
     bool is_replay;
     enum admin_command command;
     uint32_t capacity;
@@ -85,18 +85,18 @@ struct sim_client {
     struct topic_client topic;
     uint64_t copy_number;  /* copy publisher: published on this connection */
     uint64_t copies_conn;  /* copy subscriber: copies is about this connection */
-    uint64_t copies_reign; /* and this reign: at a failover some are lost or repeated */
+    uint64_t copies_epoch; /* and this reign: at a failover some are lost or repeated */
     struct copy_mark copies[SIM_CLIENTS_MAX]; /* by client: the last that was sent */
 };
 
 /* client.c */
 struct op *client_op(struct sim_client *c, uint64_t number); /* outstanding, or NULL */
-bool client_has_room(const struct sim_client *c);
+bool client_has_capacity(const struct sim_client *c);
 /* A new op; there is room. */
 struct op *client_begin(struct sim *s, struct sim_client *c, enum op_kind kind);
 /* A request with the op's number as its context. */
 struct request *
-client_request(const struct sim_client *c, const struct op *op, enum parcel_kind kind);
+client_request(const struct sim_client *c, const struct op *op, enum rpc_kind kind);
 void client_send(struct sim *s, struct sim_client *c, struct request *r);
 /* A connection with a login request to fill in and send; false: refused, try later. */
 bool client_connect(struct sim *s,
@@ -127,7 +127,8 @@ void copy_wake(struct sim *s, struct sim_client *c);
 void copy_asked(struct sim *s, struct sim_conn *conn, const struct blob *body);
 /* Checks: a delivery leaves for a subscriber; a reply does for a publisher. */
 void copy_emitted(struct sim *s, const struct sim_conn *conn, const struct delivery *d);
-void copy_told(struct sim *s, const struct sim_conn *conn, const struct reply *reply);
+void
+copy_reported(struct sim *s, const struct sim_conn *conn, const struct reply *reply);
 
 /* client_subscribe.c */
 void subscriber_wake(struct sim *s, struct sim_client *c);

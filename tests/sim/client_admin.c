@@ -44,7 +44,7 @@ fill(struct sim *s, struct op *op, struct admin_fields *fields)
     case ADMIN_REDRIVE: /* by an operator: client_redrive.c */
     case ADMIN_PURGE:
     case ADMIN_AUDIT:
-    case ADMIN_NOTICES:
+    case ADMIN_NOTIFICATIONS:
     case ADMIN_HISTORY:
     case ADMIN_REMOTE:
         return false;
@@ -69,7 +69,7 @@ command(struct sim *s, struct sim_client *c)
 {
     struct op *op = client_begin(s, c, OP_ADMIN);
     op->command = a_command(s);
-    struct request *r = client_request(c, op, PARCEL_ADMIN);
+    struct request *r = client_request(c, op, RPC_ADMIN);
     if (!fill(s, op, r->admin)) {
         op->command = r->admin->command = ADMIN_GETLIVESTATS;
     }

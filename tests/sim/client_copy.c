@@ -39,9 +39,9 @@ copy_asked(struct sim *s, struct sim_conn *conn, const struct blob *body)
 {
     struct copy_mark mark;
     uint32_t from;
-    s->reigns[conn->reign].has_copied = true;
-    if (conn->copy_reign != conn->reign && read_body(body, &mark, &from)) {
-        conn->copy_reign = conn->reign;
+    s->epochs[conn->epoch].has_copied = true;
+    if (conn->copy_epoch != conn->epoch && read_body(body, &mark, &from)) {
+        conn->copy_epoch = conn->epoch;
         conn->first_copy = mark.number;
     }
 }
@@ -55,18 +55,18 @@ copy_emitted(struct sim *s, const struct sim_conn *conn, const struct delivery *
     if (!read_body(d->body, &mark, &from) || d->body->size != d->fields.body_size ||
         c->kind != CLIENT_COPY_SUBSCRIBER)
         sim_violation(s, "copy: client %u is sent what nobody published", c->id);
-    if (c->copies_conn != conn->number || c->copies_reign != conn->reign) {
+    if (c->copies_conn != conn->number || c->copies_epoch != conn->epoch) {
         memset(c->copies, 0, sizeof c->copies);
         c->copies_conn = conn->number;
-        c->copies_reign = conn->reign;
+        c->copies_epoch = conn->epoch;
     }
     const struct copy_mark *last = &c->copies[from];
     /* What an older connection had sent may arrive after its successor's first. */
     bool is_next = last->conn != mark.conn || mark.number == last->number + 1;
     /* One that has stayed is sent all that this leader publishes. */
     const struct sim_conn *publisher = sim_conn_find(s, mark.conn);
-    if (conn->attached_reign == conn->reign && mark.conn > last->conn &&
-        publisher->copy_reign == conn->reign)
+    if (conn->attached_epoch == conn->epoch && mark.conn > last->conn &&
+        publisher->copy_epoch == conn->epoch)
         is_next = mark.number <= publisher->first_copy;
     if (!is_next)
         sim_violation(s, "copy: client %u is sent number %llu of client %u after %llu",
@@ -80,7 +80,7 @@ copy_emitted(struct sim *s, const struct sim_conn *conn, const struct delivery *
 }
 
 void
-copy_told(struct sim *s, const struct sim_conn *conn, const struct reply *reply)
+copy_reported(struct sim *s, const struct sim_conn *conn, const struct reply *reply)
 {
     uint64_t open = 0;
     for (uint32_t i = 0; i < s->client_count; i++)
@@ -108,7 +108,7 @@ static void
 publish(struct sim *s, struct sim_client *c)
 {
     struct op *op = client_begin(s, c, OP_COPY);
-    struct request *r = client_request(c, op, PARCEL_PUBLISH);
+    struct request *r = client_request(c, op, RPC_PUBLISH);
     r->publish.body = make_body(c, ++c->copy_number);
     r->publish.fields = message_fields_default();
     client_send(s, c, r);

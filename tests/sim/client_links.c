@@ -6,7 +6,7 @@
 #include <string.h>
 
 static struct request *
-request_about(const struct sim_client *c, enum parcel_kind kind, uint64_t number)
+request_about(const struct sim_client *c, enum rpc_kind kind, uint64_t number)
 {
     return client_request(c, &(struct op){.number = number}, kind);
 }
@@ -15,14 +15,14 @@ static void
 attach(struct sim *s, struct sim_client *c)
 {
     struct link_client *l = &c->link;
-    struct request *r = request_about(c, PARCEL_LOGIN, 0);
-    l->is_taking = links_may_take(s) && sim_chance(s, 400);
+    struct request *r = request_about(c, RPC_LOGIN, 0);
+    l->is_presettled = links_may_take(s) && sim_chance(s, 400);
     l->limit = l->held_count = 0;
     l->heard_us = s->now_us;
     r->login->role = l->is_producer ? ROLE_PUBLISHER : ROLE_SUBSCRIBER;
     r->login->link =
         (struct link_fields){sizeof LINKS_QUEUE - 1, LINKS_QUEUE, .may_create = true,
-                             .is_taking = l->is_taking};
+                             .is_presettled = l->is_presettled};
     client_send(s, c, r);
 }
 
@@ -34,7 +34,7 @@ publish(struct sim *s, struct sim_client *c)
         c->link.unsure = links_new(s);
     uint64_t number = c->link.unsure;
     put_u64(body, number);
-    struct request *r = request_about(c, PARCEL_PUBLISH, number);
+    struct request *r = request_about(c, RPC_PUBLISH, number);
     struct publish_parts parts = {.body = {body, sizeof body},
                                   .dedup = {body, sizeof body}};
     r->publish.fields =
@@ -55,14 +55,14 @@ static void
 settle(struct sim *s, struct sim_client *c, uint64_t number, enum outcome outcome)
 {
     struct linked *m = links_message(s, number);
-    struct request *r = request_about(c, PARCEL_SETTLE, number);
+    struct request *r = request_about(c, RPC_SETTLE, number);
     r->settle = (struct settle_fields){.id = m->id, .has_id = true, .outcome = outcome};
     if (outcome == OUTCOME_RELEASE)
         r->settle.reason = reason_new(slice_of("no stock", sim_range(s, 0, 8)));
     m->may_be_gone =
         m->may_be_gone || outcome == OUTCOME_ACK || outcome == OUTCOME_REJECT;
-    if (m->holder == c->conn->number)
-        m->holder = 0;
+    if (m->consumer == c->conn->number)
+        m->consumer = 0;
     client_send(s, c, r);
 }
 
@@ -75,7 +75,7 @@ consume(struct sim *s, struct sim_client *c)
                (enum outcome)sim_range(s, OUTCOME_REJECT, OUTCOME_RELEASE));
     uint64_t limit =
         c->conn->received + sim_range(s, 0, (LINKS_HELD - l->held_count) / 2);
-    struct request *r = request_about(c, PARCEL_CAPACITY, 0);
+    struct request *r = request_about(c, RPC_CAPACITY, 0);
     l->limit = limit > l->limit ? limit : l->limit;
     r->credit = (struct credit_fields){l->limit, sim_chance(s, 200)};
     client_send(s, c, r);
@@ -100,28 +100,28 @@ links_wake(struct sim *s, struct sim_client *c)
 }
 
 void
-links_got(struct sim *s, struct sim_client *c, const struct parcel *parcel)
+links_got(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
 {
     struct link_client *l = &c->link;
     l->heard_us = s->now_us;
-    if (parcel->kind <= PARCEL_REFUSED) {
-        const struct request *r = CONTAINER_OF(parcel, struct request, parcel);
-        if (parcel->kind == PARCEL_LOGIN && r->reply.code != 0)
+    if (rpc->kind <= RPC_REFUSED) {
+        const struct request *r = CONTAINER_OF(rpc, struct request, rpc);
+        if (rpc->kind == RPC_LOGIN && r->reply.code != 0)
             client_drop(s, c);
-        else if (parcel->kind == PARCEL_PUBLISH &&
+        else if (rpc->kind == RPC_PUBLISH &&
                  memcmp(r->context, &l->unsure, sizeof l->unsure) == 0)
             l->unsure = 0;
     }
-    if (parcel->kind != PARCEL_DELIVERY)
+    if (rpc->kind != RPC_DELIVERY)
         return;
-    const struct delivery *d = CONTAINER_OF(parcel, struct delivery, parcel);
-    if (!l->is_taking &&
+    const struct delivery *d = CONTAINER_OF(rpc, struct delivery, rpc);
+    if (!l->is_presettled &&
         sim_chance(s, 100)) { /* as a door whose credit was taken back */
         settle(s, c, get_u64(d->body->data), OUTCOME_UNSEEN);
         return;
     }
     links_seen(s, d);
     assert(l->held_count < LINKS_HELD);
-    if (!l->is_taking)
+    if (!l->is_presettled)
         l->held[l->held_count++] = get_u64(d->body->data);
 }

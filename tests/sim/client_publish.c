@@ -48,7 +48,7 @@ static void
 publish(struct sim *s, struct sim_client *c)
 {
     struct op *op = client_begin(s, c, OP_PUBLISH);
-    struct request *r = client_request(c, op, PARCEL_PUBLISH);
+    struct request *r = client_request(c, op, RPC_PUBLISH);
     client_fill_publish(s, op, &r->publish);
     client_send(s, c, r);
 }

@@ -16,7 +16,7 @@ has_queue(struct sim *s)
     struct sim_node *n = sim_leader(s);
     struct queue_spec spec = {.name = slice_from_text(PULL_QUEUE)};
     uint64_t batch;
-    if (n == NULL || !s->has_queue || replica_is_handing_over(n->replica))
+    if (n == NULL || !s->has_queue || replica_is_transferring(n->replica))
         return false;
     struct broker *b = replica_broker(n->replica);
     if (state_queue_by_name(replica_state(n->replica), spec.name) != NULL)
@@ -27,13 +27,13 @@ has_queue(struct sim *s)
     const struct queue *dead =
         state_queue_by_name(replica_state(n->replica), dead_name);
     if (dead != NULL)
-        spec.settings[SETTING_DEAD_LETTERS_TO] = dead->number;
-    else if (world.kind == RUN_MOVE)
+        spec.settings[SETTING_DEAD_LETTER_QUEUE] = dead->number;
+    else if (world.kind == TASK_MOVE)
         spec.name = dead_name; /* that one first */
     spec.settings[SETTING_MAX_DELIVERIES] = world.deliveries;
     spec.settings[SETTING_RETENTION_SECS] = world.retention_secs;
     spec.settings[SETTING_DEDUP_WINDOW_SECS] =
-        setting_info(SETTING_DEDUP_WINDOW_SECS)->most;
+        setting_info(SETTING_DEDUP_WINDOW_SECS)->max;
     spec.settings[SETTING_RETRY_DELAY_SECS] = PULL_RETRY_SECS;
     spec.settings[SETTING_RETRY_DELAY_MAX_SECS] = PULL_RETRY_SECS;
     spec.settings[SETTING_KEY_MODE] = world.key_mode;
@@ -42,22 +42,23 @@ has_queue(struct sim *s)
     return false;
 }
 
-static struct call *
-call_about(const struct sim_client *c, enum call_verb verb)
+static struct api_request *
+call_about(const struct sim_client *c, enum api_operation verb)
 {
-    struct call *call = call_new(verb, c->conn->number, slice_from_text(PULL_QUEUE), 1);
-    assert(call != NULL);
-    return call;
+    struct api_request *api_request =
+        api_request_new(verb, c->conn->number, slice_from_text(PULL_QUEUE), 1);
+    assert(api_request != NULL);
+    return api_request;
 }
 
-static struct call *
+static struct api_request *
 make_send(struct sim *s, struct sim_client *c, uint64_t key)
 {
-    struct call *call = call_about(c, CALL_SEND);
+    struct api_request *api_request = call_about(c, API_SEND);
     c->pull.sent = key;
     c->pull.is_unsure = true;
-    pull_fill(s, key, call->send);
-    return call;
+    pull_fill(s, key, api_request->send);
+    return api_request;
 }
 
 static uint32_t
@@ -66,21 +67,21 @@ some_rate(struct sim *s)
     return sim_chance(s, 300) ? 0 : (uint32_t)sim_range(s, 2, 12);
 }
 
-static struct call *
+static struct api_request *
 make_move(struct sim *s, struct sim_client *c)
 {
-    enum call_verb verb = sim_chance(s, 400)   ? CALL_MOVE_START
-                          : sim_chance(s, 300) ? CALL_MOVE_CANCEL
-                                               : CALL_MOVE_LIST;
-    struct call *call =
-        call_new(verb, c->conn->number, slice_from_text(PULL_DEAD_QUEUE), 0);
-    assert(call != NULL);
-    call->count = CALL_RUNS;
-    call->rate = some_rate(s);
-    call->run = c->pull.run.id;
-    if (verb == CALL_MOVE_START)
+    enum api_operation verb = sim_chance(s, 400)   ? API_MOVE_START
+                              : sim_chance(s, 300) ? API_MOVE_CANCEL
+                                                   : API_MOVE_LIST;
+    struct api_request *api_request =
+        api_request_new(verb, c->conn->number, slice_from_text(PULL_DEAD_QUEUE), 0);
+    assert(api_request != NULL);
+    api_request->count = API_TASKS;
+    api_request->rate = some_rate(s);
+    api_request->task = c->pull.run.id;
+    if (verb == API_MOVE_START)
         pull_try_run(s);
-    return call;
+    return api_request;
 }
 
 /* No call starts a redrive: the node is asked, as by an operator. */
@@ -90,67 +91,68 @@ start_redrive(struct sim *s)
     struct sim_node *n = sim_leader(s);
     const struct queue *q =
         state_queue_by_name(replica_state(n->replica), slice_from_text(PULL_QUEUE));
-    struct run_spec spec = {.kind = RUN_REDRIVE, .rate = some_rate(s)};
-    if (broker_start_run(replica_broker(n->replica), q, &spec) == 0)
+    struct task_spec spec = {.kind = TASK_REDRIVE, .rate = some_rate(s)};
+    if (broker_start_task(replica_broker(n->replica), q, &spec) == 0)
         pull_try_run(s);
     sim_node_wake(s, n);
 }
 
-static struct call *
+static struct api_request *
 make_receive(struct sim *s, struct sim_client *c)
 {
-    struct call *call = call_about(c, sim_chance(s, 100) ? CALL_PEEK : CALL_RECEIVE);
-    call->has_lease = call->has_wait = true;
-    call->lease_secs = (uint32_t)sim_range(s, 1, PULL_LEASE_SECS);
-    call->wait_secs = (uint32_t)sim_range(s, 0, 2);
-    return call;
+    struct api_request *api_request =
+        call_about(c, sim_chance(s, 100) ? API_PEEK : API_RECEIVE);
+    api_request->has_lease = api_request->has_wait = true;
+    api_request->lease_secs = (uint32_t)sim_range(s, 1, PULL_LEASE_SECS);
+    api_request->wait_secs = (uint32_t)sim_range(s, 0, 2);
+    return api_request;
 }
 
 /* Mostly it is done; or more time is asked for, or it is given back. */
-static struct call *
+static struct api_request *
 make_settle(struct sim *s, struct sim_client *c)
 {
     bool is_done = sim_chance(s, 200);
-    struct call *call = call_about(c, is_done ? CALL_DELETE : CALL_EXTEND);
+    struct api_request *api_request = call_about(c, is_done ? API_DELETE : API_EXTEND);
     if (sim_chance(s, 500))
-        call->flags |= CALL_TAKES_OVERDUE;
-    if (is_done && call->flags != 0 && sim_chance(s, 700))
-        call->flags |= CALL_ACCEPTS_OLD_HANDLE;
+        api_request->flags |= API_ACCEPTS_OVERDUE;
+    if (is_done && api_request->flags != 0 && sim_chance(s, 700))
+        api_request->flags |= API_ACCEPTS_OLD_HANDLE;
     if (!is_done && sim_chance(s, 500))
-        call->flags |= CALL_RENEWS;
+        api_request->flags |= API_RENEWS;
     if (!is_done && sim_chance(s, 500))
-        call->handle_secs[0] = PULL_LEASE_SECS;
-    call->handles[0] = c->pull.handle;
-    pull_try(s, c, call);
-    return call;
+        api_request->handle_secs[0] = PULL_LEASE_SECS;
+    api_request->handles[0] = c->pull.handle;
+    pull_try(s, c, api_request);
+    return api_request;
 }
 
 static void
 ask(struct sim *s, struct sim_client *c)
 {
-    struct call *call;
+    struct api_request *api_request;
     struct pull_world world = pull_world(s);
     bool is_for_run =
         world.has_runs && !s->is_stopping && c->pull.sent != 0 && sim_chance(s, 80);
-    if (is_for_run && world.kind == RUN_REDRIVE && has_queue(s))
+    if (is_for_run && world.kind == TASK_REDRIVE && has_queue(s))
         start_redrive(s);
-    if (is_for_run && world.kind == RUN_MOVE)
-        call = make_move(s, c);
+    if (is_for_run && world.kind == TASK_MOVE)
+        api_request = make_move(s, c);
     else if (c->pull.has_handle && s->now_us < c->pull.busy_until_us)
         return;
     else if (c->pull.has_handle && sim_chance(s, world.has_runs ? 600 : 900))
-        call = make_settle(s, c);
+        api_request = make_settle(s, c);
     else if (c->pull.sent != 0 && sim_chance(s, c->pull.is_unsure ? 700 : 100))
-        call = make_send(s, c, c->pull.sent);
+        api_request = make_send(s, c, c->pull.sent);
     else if (!s->is_stopping && pull_is_short(s))
-        call = make_send(
+        api_request = make_send(
             s, c,
             pull_publish(s, sim_chance(s, 100) ? (uint32_t)sim_range(s, 1, 2) : 0));
     else
-        call = make_receive(s, c);
+        api_request = make_receive(s, c);
     c->pull.conn = c->conn->number;
     c->pull.asked_us = s->now_us;
-    sim_conn_send(s, c->conn, &call->parcel);
+    sim_conn_send(s, c->conn, &api_request->rpc);
 }
 
 void
@@ -178,22 +180,23 @@ pull_wake(struct sim *s, struct sim_client *c)
 }
 
 void
-pull_got(struct sim *s, struct sim_client *c, const struct call *call)
+pull_got(struct sim *s, struct sim_client *c, const struct api_request *api_request)
 {
     c->pull.conn = 0;
-    if (call->verb == CALL_RECEIVE && call->message_count > 0) {
-        c->pull.handle = call->messages[0].handle;
+    if (api_request->operation == API_RECEIVE && api_request->message_count > 0) {
+        c->pull.handle = api_request->messages[0].handle;
         c->pull.has_handle = true;
-        c->pull.given = pull_given(s, &call->messages[0]);
+        c->pull.given = pull_given(s, &api_request->messages[0]);
         bool is_slow = sim_chance(s, 400); /* for longer than it may, perhaps */
         c->pull.busy_until_us = s->now_us + sim_range(s, 0, is_slow ? 4500000 : 300000);
-    } else if (call->verb == CALL_EXTEND && call->results[0].code == 0) {
-        c->pull.handle.lease = call->results[0].lease;
-    } else if (call->verb == CALL_DELETE) {
+    } else if (api_request->operation == API_EXTEND &&
+               api_request->results[0].code == 0) {
+        c->pull.handle.lease = api_request->results[0].lease;
+    } else if (api_request->operation == API_DELETE) {
         c->pull.has_handle = false;
-    } else if (call->verb == CALL_SEND) {
+    } else if (api_request->operation == API_SEND) {
         c->pull.is_unsure = false;
-    } else if (call->run_count > 0) {
-        c->pull.run = call->runs[0];
+    } else if (api_request->task_count > 0) {
+        c->pull.run = api_request->tasks[0];
     }
 }

@@ -9,10 +9,10 @@
 static bool
 is_fit(const struct sim *s, const struct known *m)
 {
-    return m->has_id && m->fields.durability > 0 && m->told_us != 0 && !m->is_fuzzy &&
-           (m->gone == GONE_NACK || m->gone == GONE_MOVED) && m->tries == 1 &&
-           m->dead_tries == 1 && m->dlq_tries == 0 && m->dlq_deleted_us == 0 &&
-           m->gone_us + 20000 < s->now_us;
+    return m->has_id && m->fields.durability > 0 && m->reported_us != 0 &&
+           !m->is_fuzzy && (m->gone == GONE_NACK || m->gone == GONE_MOVED) &&
+           m->tries == 1 && m->dead_tries == 1 && m->dlq_tries == 0 &&
+           m->dlq_deleted_us == 0 && m->gone_us + 20000 < s->now_us;
 }
 
 /* In the DLQ of the node that leads, and nobody is about to settle it. */
@@ -34,7 +34,7 @@ redrive(struct sim *s, struct sim_node *n, const struct known *m, uint64_t *ret_
     struct broker *b = replica_broker(n->replica);
     struct slice name = slice_from_text("demo");
     struct bulk bulk = {.is_redrive = true,
-                        .places = SWEEP_DEAD,
+                        .states = BULK_STATE_DEAD,
                         .has_after = true,
                         .has_last = true,
                         .after = m->id,
@@ -89,7 +89,7 @@ begin(struct sim *s, struct sim_client *c)
 {
     struct redrive *x = &c->redrive;
     struct sim_node *n = sim_leader(s);
-    if (n == NULL || replica_is_handing_over(n->replica))
+    if (n == NULL || replica_is_transferring(n->replica))
         return;
     struct known *m = pick(s);
     if (m == NULL)

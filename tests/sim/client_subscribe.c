@@ -65,7 +65,7 @@ settle(struct sim *s, struct sim_client *c, struct holding *h, bool is_ack)
     checker_try(s->checker, op);
     sim_say(s, "c%u -> n%u: %s m%llu", c->id, c->conn->node, is_ack ? "ack" : "nack",
             (unsigned long long)m->key);
-    struct request *r = client_request(c, op, PARCEL_SETTLE);
+    struct request *r = client_request(c, op, RPC_SETTLE);
     r->settle.id = m->id;
     r->settle.has_id = true;
     r->settle.outcome = is_ack ? OUTCOME_ACK : OUTCOME_REJECT;
@@ -143,7 +143,7 @@ change_capacity(struct sim *s, struct sim_client *c)
 {
     struct op *op = client_begin(s, c, OP_CAPACITY);
     op->capacity = (uint32_t)sim_range(s, 1, 16);
-    struct request *r = client_request(c, op, PARCEL_CAPACITY);
+    struct request *r = client_request(c, op, RPC_CAPACITY);
     r->capacity = op->capacity;
     client_send(s, c, r);
 }
@@ -152,7 +152,7 @@ static void
 log_out(struct sim *s, struct sim_client *c)
 {
     struct op *op = client_begin(s, c, OP_LOGOUT);
-    client_send(s, c, client_request(c, op, PARCEL_LOGOUT));
+    client_send(s, c, client_request(c, op, RPC_LOGOUT));
     checker_end_chain(s->checker, c);
 }
 
@@ -234,7 +234,7 @@ subscriber_wake(struct sim *s, struct sim_client *c)
         }
         return;
     }
-    if (c->is_open && c->chain != NULL && client_has_room(c)) {
+    if (c->is_open && c->chain != NULL && client_has_capacity(c)) {
         if (!s->is_stopping) {
             act(s, c);
             return;

@@ -27,7 +27,7 @@ create_topics(struct broker *b)
     struct queue_spec spec = {.name = slice_from_text(news_name(NEWS_PUBLISHER))};
     settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
     spec.settings[SETTING_DEDUP_WINDOW_SECS] =
-        setting_info(SETTING_DEDUP_WINDOW_SECS)->most;
+        setting_info(SETTING_DEDUP_WINDOW_SECS)->max;
     spec.settings[SETTING_ARCHIVE_MAX_BYTES] = 128 * NEWS_MESSAGES; /* just enough */
     (void)!broker_create_topic(b, &spec);
     spec.name = slice_from_text("noise");
@@ -63,17 +63,17 @@ replay(struct sim *s, struct broker *b, const struct queue *q)
     uint64_t known = 0;
     while (known < NEWS_MESSAGES && news->messages[known + 1].received_ms != 0)
         known++;
-    if (known < 20 || run_by_age(q, 0) != NULL)
+    if (known < 20 || task_by_age(q, 0) != NULL)
         return;
     if (news->from_ms == 0) {
         news->from_ms = news->messages[sim_range(s, 1, 5)].received_ms;
         news->before_ms = news->messages[known < 40 ? known : 40].received_ms;
     }
-    struct run_spec spec = {.kind = RUN_REPLAY,
-                            .rate = (uint32_t)sim_range(s, 0, 2) * 3,
-                            .from_ms = news->from_ms,
-                            .before_ms = news->before_ms};
-    (void)!broker_start_run(b, q, &spec);
+    struct task_spec spec = {.kind = TASK_REPLAY,
+                             .rate = (uint32_t)sim_range(s, 0, 2) * 3,
+                             .from_ms = news->from_ms,
+                             .before_ms = news->before_ms};
+    (void)!broker_start_task(b, q, &spec);
 }
 
 static void
@@ -84,8 +84,8 @@ operate(struct sim *s, struct sim_node *n)
     const struct queue *topic = news_queue(state, NEWS_PUBLISHER);
     enum news_role role = (enum news_role)sim_range(s, 0, NEWS_SUBSCRIPTIONS - 1);
     const struct queue *q = news_queue(state, role);
-    struct run_spec redrive = {
-        .kind = RUN_REDRIVE, .rate = 10, .most = sim_chance(s, 500)};
+    struct task_spec redrive = {
+        .kind = TASK_REDRIVE, .rate = 10, .max = sim_chance(s, 500)};
     sim_node_wake(s, n);
     if (topic == NULL)
         create_topics(b);
@@ -96,59 +96,61 @@ operate(struct sim *s, struct sim_node *n)
     else if (role == NEWS_ODD && !s->is_healed)
         replay(s, b, q);
     else if (q != NULL && !s->is_healed && sim_chance(s, 200))
-        (void)!broker_start_run(b, q, &redrive);
+        (void)!broker_start_task(b, q, &redrive);
 }
 
 /* --- Calls --- */
 
-static struct call *
-call_about(const struct sim_client *c, enum call_verb verb, const char *name)
+static struct api_request *
+call_about(const struct sim_client *c, enum api_operation verb, const char *name)
 {
-    struct call *call = call_new(verb, c->conn->number, slice_from_text(name), 1);
-    assert(call != NULL);
-    return call;
+    struct api_request *api_request =
+        api_request_new(verb, c->conn->number, slice_from_text(name), 1);
+    assert(api_request != NULL);
+    return api_request;
 }
 
-static struct call *
+static struct api_request *
 publish(struct sim *s, const struct sim_client *c)
 {
     bool is_news = s->news->confirmed < NEWS_MESSAGES && sim_chance(s, 600);
     uint64_t number = is_news ? s->news->confirmed + 1 : sim_random(s);
-    struct call *call =
-        call_about(c, CALL_SEND, is_news ? news_name(NEWS_PUBLISHER) : "noise");
-    uint8_t *body = (uint8_t *)call->send->dedup;
+    struct api_request *api_request =
+        call_about(c, API_SEND, is_news ? news_name(NEWS_PUBLISHER) : "noise");
+    uint8_t *body = (uint8_t *)api_request->send->dedup;
     put_u64(body, number);
     struct publish_parts parts = {
         .body = slice_of(body, 8),
         .key = slice_of(&"abc"[number % NEWS_KEYS], 1),
         .labels.kind = slice_from_text(number % 2 == 1 ? "odd" : "even"),
     };
-    call->send->dedup_size = is_news ? 8 : 0;
-    call->send->publish.fields.type = BODY_TEXT;
-    bool has_memory = publish_set_parts(&call->send->publish, &parts);
+    api_request->send->dedup_size = is_news ? 8 : 0;
+    api_request->send->publish.fields.type = BODY_TEXT;
+    bool has_memory = publish_set_parts(&api_request->send->publish, &parts);
     assert(has_memory);
-    return call;
+    return api_request;
 }
 
 /* What it holds is mostly deleted; or given back, or forgotten. */
-static struct call *
+static struct api_request *
 consume(struct sim *s, struct sim_client *c)
 {
     struct topic_client *t = &c->topic;
     if (t->held == NULL || (!s->is_healed && sim_chance(s, 40))) {
-        struct call *call = call_about(c, CALL_RECEIVE, news_name(t->role));
-        call->has_wait = true;
-        call->wait_secs = 1;
+        struct api_request *api_request =
+            call_about(c, API_RECEIVE, news_name(t->role));
+        api_request->has_wait = true;
+        api_request->wait_secs = 1;
         t->held = NULL;
-        return call;
+        return api_request;
     }
     bool is_done = s->is_healed || sim_chance(s, t->role == NEWS_LATE ? 600 : 950);
-    struct call *call =
-        call_about(c, is_done ? CALL_DELETE : CALL_EXTEND, news_name(t->role));
-    call->handles[0] = t->handle;
+    struct api_request *api_request =
+        call_about(c, is_done ? API_DELETE : API_EXTEND, news_name(t->role));
+    api_request->handles[0] = t->handle;
     t->held->may_be_deleted |= is_done;
     s->news->messages[t->held->last].may_be_deleted |= is_done && t->role == NEWS_LATE;
-    return call;
+    return api_request;
 }
 
 void
@@ -163,7 +165,7 @@ topics_wake(struct sim *s, struct sim_client *c)
     if (c->is_gone)
         return;
     if (is_publisher && leader != NULL && s->now_us >= leader->paused_until_us &&
-        !replica_is_handing_over(leader->replica))
+        !replica_is_transferring(leader->replica))
         operate(s, leader);
     if (c->conn == NULL) {
         t->conn = 0;
@@ -172,27 +174,29 @@ topics_wake(struct sim *s, struct sim_client *c)
     if (c->conn != NULL && t->conn == 0 && !(is_publisher && s->is_stopping)) {
         t->conn = c->conn->number;
         t->asked_us = s->now_us;
-        sim_conn_send(s, c->conn,
-                      &(is_publisher ? publish(s, c) : consume(s, c))->parcel);
+        sim_conn_send(s, c->conn, &(is_publisher ? publish(s, c) : consume(s, c))->rpc);
     }
     client_wake_in(s, c, sim_range(s, 20000, 120000));
 }
 
 void
-topics_got(struct sim *s, struct sim_client *c, const struct call *call)
+topics_got(struct sim *s, struct sim_client *c, const struct api_request *api_request)
 {
     struct topic_client *t = &c->topic;
     t->conn = 0;
-    if (call->code != 0)
+    if (api_request->code != 0)
         return;
-    if (call->verb == CALL_SEND) {
-        s->news->confirmed += call->results[0].code == 0 && call->send->dedup_size > 0;
+    if (api_request->operation == API_SEND) {
+        s->news->confirmed +=
+            api_request->results[0].code == 0 && api_request->send->dedup_size > 0;
         return;
     }
-    if (call->verb == CALL_DELETE && call->results[0].code == 0)
+    if (api_request->operation == API_DELETE && api_request->results[0].code == 0)
         t->held->is_deleted = true;
-    t->held = call->message_count == 0 ? NULL : topics_seen(s, t->role, call->messages);
+    t->held = api_request->message_count == 0
+                  ? NULL
+                  : topics_seen(s, t->role, api_request->messages);
     if (t->held != NULL)
-        t->handle = call->messages[0].handle;
+        t->handle = api_request->messages[0].handle;
     client_wake_in(s, c, sim_range(s, 100, 3000));
 }

@@ -1,5 +1,5 @@
 /* Connections of clients. A node learns that a client is gone when the
- * PARCEL_CLOSED arrives, up to three seconds later; a client learns that a node is gone
+ * RPC_CLOSED arrives, up to three seconds later; a client learns that a node is gone
  * by EVENT_HANGUP. What is on its way when a node dies may be lost. */
 #include "conn.h"
 
@@ -29,9 +29,9 @@ conn_new(struct sim *s, uint32_t client, const struct sim_node *n)
     c->client = client;
     c->node = c->leader = n->id;
     c->opened_us = s->now_us;
-    list_init(&c->answers);
+    list_init(&c->replies);
     list_init(&c->news);
-    c->reign = n->reign;
+    c->epoch = n->epoch;
     c->is_client_open = c->is_server_open = true;
     return c;
 }
@@ -91,14 +91,14 @@ later(uint64_t *free_us, uint64_t at_us)
 }
 
 static void
-push_up(struct sim *s, const struct sim_conn *c, uint64_t at_us, struct parcel *parcel)
+push_up(struct sim *s, const struct sim_conn *c, uint64_t at_us, struct rpc_msg *rpc)
 {
     sim_push(s, at_us,
              &(struct sim_event){.type = EVENT_REQUEST,
                                  .target = c->node,
                                  .incarnation = s->nodes[c->node].incarnation,
-                                 .number = c->number << 5 | (uint64_t)parcel->kind,
-                                 .object = parcel});
+                                 .number = c->number << 5 | (uint64_t)rpc->kind,
+                                 .object = rpc});
 }
 
 static void
@@ -110,14 +110,14 @@ push_hangup(struct sim *s, struct sim_conn *c, uint64_t at_us)
 }
 
 static void
-push_signal(struct sim *s, struct sim_conn *c, enum parcel_kind kind, uint64_t at_us)
+push_signal(struct sim *s, struct sim_conn *c, enum rpc_kind kind, uint64_t at_us)
 {
     struct signal *signal = mem_calloc(1, sizeof *signal);
-    signal->parcel.conn = c->number;
-    signal->parcel.kind = kind;
+    signal->rpc.conn = c->number;
+    signal->rpc.kind = kind;
     signal->frames_sent = c->reported;
     signal->bytes_sent = c->reported_bytes;
-    push_up(s, c, later(&c->signal_free_us, at_us), &signal->parcel);
+    push_up(s, c, later(&c->signal_free_us, at_us), &signal->rpc);
 }
 
 /* The node's sockets find out; the broker is told how much the client may have. */
@@ -136,7 +136,7 @@ push_closed(struct sim *s, struct sim_conn *c)
     }
     if (c->signal_free_us < c->up_free_us)
         c->signal_free_us = c->up_free_us;
-    push_signal(s, c, PARCEL_CLOSED, s->now_us + wait);
+    push_signal(s, c, RPC_CLOSED, s->now_us + wait);
 }
 
 /* Both ends find out by themselves. */
@@ -152,19 +152,19 @@ get_stuck(struct sim *s, struct sim_conn *c)
 }
 
 void
-sim_conn_send(struct sim *s, struct sim_conn *c, struct parcel *parcel)
+sim_conn_send(struct sim *s, struct sim_conn *c, struct rpc_msg *rpc)
 {
-    assert(parcel->conn == c->number && c->is_client_open);
-    if (parcel->kind == PARCEL_LOGIN || parcel->kind == PARCEL_CALL)
+    assert(rpc->conn == c->number && c->is_client_open);
+    if (rpc->kind == RPC_LOGIN || rpc->kind == RPC_API_REQUEST)
         c->has_login = true;
-    if (parcel->kind == PARCEL_LOGIN)
-        c->role = CONTAINER_OF(parcel, struct request, parcel)->login->role;
+    if (rpc->kind == RPC_LOGIN)
+        c->role = CONTAINER_OF(rpc, struct request, rpc)->login->role;
     uint64_t way = way_us(s);
     if (c->is_stuck || !c->is_server_open) {
-        parcel_free(parcel);
+        rpc_free(rpc);
         return;
     }
-    push_up(s, c, later(&c->up_free_us, s->now_us + way), parcel);
+    push_up(s, c, later(&c->up_free_us, s->now_us + way), rpc);
 }
 
 void
@@ -180,13 +180,13 @@ sim_conn_drop(struct sim *s, struct sim_conn *c)
 
 /* Requests in flight go down with their connection, not those in the mailbox. */
 bool
-sim_conns_admit(struct sim *s, const struct sim_node *n, const struct parcel *p)
+sim_conns_admit(struct sim *s, const struct sim_node *n, const struct rpc_msg *p)
 {
     struct sim_conn *c = sim_conn_find(s, p->conn);
     assert(c != NULL && c->node == n->id);
     if (!c->is_server_open)
         return false;
-    if (p->kind == PARCEL_CLOSED)
+    if (p->kind == RPC_CLOSED)
         c->is_server_open = false;
     return true;
 }
@@ -238,9 +238,9 @@ sim_conns_cut_one(struct sim *s)
 }
 
 static void
-note_delivery(struct sim *s, struct sim_conn *c, const struct parcel *parcel)
+note_delivery(struct sim *s, struct sim_conn *c, const struct rpc_msg *rpc)
 {
-    const struct delivery *d = (const struct delivery *)(const void *)parcel;
+    const struct delivery *d = (const struct delivery *)(const void *)rpc;
     c->emitted++;
     c->emitted_bytes += d->charge_bytes;
     if (!s->is_paced && !sim_chance(s, 100))
@@ -249,49 +249,50 @@ note_delivery(struct sim *s, struct sim_conn *c, const struct parcel *parcel)
     if (!c->is_stuck && c->has_login) {
         c->reported = c->emitted;
         c->reported_bytes = c->emitted_bytes;
-        push_signal(s, c, PARCEL_PROGRESS, s->now_us + sim_range(s, 20, 800));
+        push_signal(s, c, RPC_PROGRESS, s->now_us + sim_range(s, 20, 800));
     }
 }
 
 static bool
-ends_it(const struct parcel *parcel)
+ends_it(const struct rpc_msg *rpc)
 {
-    if (parcel->kind == PARCEL_CLOSE)
+    if (rpc->kind == RPC_CLOSE)
         return true;
-    if (parcel->kind > PARCEL_REFUSED)
+    if (rpc->kind > RPC_REFUSED)
         return false;
-    return ((const struct request *)(const void *)parcel)->reply.after != AFTER_NOTHING;
+    return ((const struct request *)(const void *)rpc)->reply.after != AFTER_NOTHING;
 }
 
 static void
-deliver(struct sim *s, struct sim_node *n, struct parcel *parcel)
+deliver(struct sim *s, struct sim_node *n, struct rpc_msg *rpc)
 {
-    struct sim_conn *c = sim_conn_find(s, parcel->conn);
+    struct sim_conn *c = sim_conn_find(s, rpc->conn);
     if (c == NULL || c->node != n->id)
         sim_violation(s, "node %u speaks on connection %llu, which it has not", n->id,
-                      (unsigned long long)parcel->conn);
+                      (unsigned long long)rpc->conn);
     if (!c->is_server_open || c->is_ending) {
-        struct call *release = call_new_release(parcel); /* as deliver_discard() does */
+        struct api_request *release =
+            api_new_release(rpc); /* as deliver_discard() does */
         if (release != NULL) {
-            list_push_back(&n->parcels, &release->parcel.in_queue);
+            list_push_back(&n->rpcs, &release->rpc.in_queue);
             sim_node_wake(s, n);
         }
-        parcel_free(parcel);
+        rpc_free(rpc);
         return;
     }
-    if (parcel->kind == PARCEL_DELIVERY)
-        note_delivery(s, c, parcel);
+    if (rpc->kind == RPC_DELIVERY)
+        note_delivery(s, c, rpc);
     uint64_t way = way_us(s);
-    bool is_end = ends_it(parcel);
+    bool is_end = ends_it(rpc);
     if (c->is_client_open && !c->is_stuck) {
-        words_passed(s, c, parcel);
+        words_passed(s, c, rpc);
         sim_push(s, later(&c->down_free_us, s->now_us + way),
-                 &(struct sim_event){.type = EVENT_PARCEL,
+                 &(struct sim_event){.type = EVENT_RPC,
                                      .target = c->client,
-                                     .number = c->number << 5 | (uint64_t)parcel->kind,
-                                     .object = parcel});
+                                     .number = c->number << 5 | (uint64_t)rpc->kind,
+                                     .object = rpc});
     } else {
-        parcel_free(parcel);
+        rpc_free(rpc);
     }
     if (!is_end)
         return;
@@ -305,24 +306,23 @@ deliver(struct sim *s, struct sim_node *n, struct parcel *parcel)
 }
 
 void
-sim_conns_deliver(struct sim *s, struct sim_node *n, struct mail_chain *chain)
+sim_conns_deliver(struct sim *s, struct sim_node *n, struct mail_list *chain)
 {
     for (struct mail *mail = chain->first, *next; mail != NULL; mail = next) {
         next = mail->next;
-        deliver(s, n, CONTAINER_OF(mail, struct parcel, mail));
+        deliver(s, n, CONTAINER_OF(mail, struct rpc_msg, mail));
     }
-    *chain = (struct mail_chain){NULL, NULL};
+    *chain = (struct mail_list){NULL, NULL};
 }
 
 bool
-sim_conn_arrive(struct sim_conn *c, const struct parcel *parcel)
+sim_conn_arrive(struct sim_conn *c, const struct rpc_msg *rpc)
 {
     if (!c->is_client_open || c->is_stuck)
         return false;
-    if (parcel->kind == PARCEL_DELIVERY) {
+    if (rpc->kind == RPC_DELIVERY) {
         c->received++;
-        c->received_bytes +=
-            ((const struct delivery *)(const void *)parcel)->charge_bytes;
+        c->received_bytes += ((const struct delivery *)(const void *)rpc)->charge_bytes;
     }
     return true;
 }

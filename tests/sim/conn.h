@@ -11,7 +11,7 @@ struct sim_conn {
     uint32_t client;
     uint32_t node;       /* that serves it */
     uint32_t leader;     /* whose state its last word is judged by */
-    uint64_t reign;      /* the last one that has had to do with it */
+    uint64_t epoch;      /* the last one that has had to do with it */
     bool is_client_open; /* the client has not let go, and does not know better */
     bool is_server_open; /* the node has not let go, and does not know better */
     bool is_stuck;       /* nothing passes any more */
@@ -28,19 +28,19 @@ struct sim_conn {
     uint64_t learned_us; /* when the broker was told of its end, 0 = not yet */
     uint64_t ended_us;   /* when the node ended it, 0 = it did not */
     /* checker_words.c and checker_stay.c */
-    struct list answers; /* words on their way: those that can have receipts, */
+    struct list replies; /* words on their way: those that can have receipts, */
     struct list news;    /* and the others */
     enum login_role role;
     uint64_t opened_us;
-    uint64_t reign_us;       /* since when it is of that reign */
+    uint64_t epoch_us;       /* since when it is of that reign */
     uint64_t doubt_us;       /* when any broker first took it for ended, 0 = none has */
-    uint64_t heard_reign;    /* the last one of which a word has passed, */
-    uint64_t attached_reign; /* that it was attached to, */
-    uint64_t closed_reign;   /* and whose broker has closed it */
+    uint64_t heard_epoch;    /* the last one of which a word has passed, */
+    uint64_t attached_epoch; /* that it was attached to, */
+    uint64_t closed_epoch;   /* and whose broker has closed it */
     struct known *owed;      /* the last message that was lost on its way, */
-    uint64_t owed_reign;     /* and in which reign */
+    uint64_t owed_epoch;     /* and in which reign */
     uint64_t first_copy;     /* the number of its first copy that a leader was asked, */
-    uint64_t copy_reign;     /* and the last reign that was asked any */
+    uint64_t copy_epoch;     /* and the last reign that was asked any */
     bool is_ending;          /* its node has been told to close it */
     bool was_given_up;       /* with its node, by a leader */
     bool is_from_log;        /* the word that is being judged was never let out */
@@ -54,10 +54,10 @@ bool sim_conn_listens(const struct sim_conn *c);
 /* The broker of its reign takes it for ended. */
 void sim_conn_learned(struct sim *s, struct sim_conn *c);
 /* A request on its way up; takes it. */
-void sim_conn_send(struct sim *s, struct sim_conn *c, struct parcel *parcel);
+void sim_conn_send(struct sim *s, struct sim_conn *c, struct rpc_msg *rpc);
 /* The client lets go. */
 void sim_conn_drop(struct sim *s, struct sim_conn *c);
 /* A parcel has arrived at the client. False: it had let go, or nothing passes. */
-bool sim_conn_arrive(struct sim_conn *c, const struct parcel *parcel);
+bool sim_conn_arrive(struct sim_conn *c, const struct rpc_msg *rpc);
 
 #endif

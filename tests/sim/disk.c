@@ -65,12 +65,12 @@ push_record(struct sim_disk *d, const struct rlog_entry *e)
 }
 
 uint64_t
-sim_disk_done_at(struct sim_disk *d, uint64_t least, uint64_t most)
+sim_disk_done_at(struct sim_disk *d, uint64_t min, uint64_t max)
 {
     uint64_t at = d->sim->now_us > d->busy_until_us ? d->sim->now_us : d->busy_until_us;
     if (at < d->stall_until_us)
         at = d->stall_until_us;
-    return d->busy_until_us = at + sim_range(d->sim, least, most);
+    return d->busy_until_us = at + sim_range(d->sim, min, max);
 }
 
 void
@@ -130,8 +130,8 @@ append(void *ctx, const struct rlog_entry *entries, uint32_t count)
 static void
 begin_sync(struct sim_disk *d)
 {
-    uint64_t most = sim_chance(d->sim, 50) ? 60000 : 4000;
-    uint64_t at = sim_disk_done_at(d, 200, most);
+    uint64_t max = sim_chance(d->sim, 50) ? 60000 : 4000;
+    uint64_t at = sim_disk_done_at(d, 200, max);
     d->is_syncing = true;
     d->wants_sync = false;
     d->sync_began_us = d->sim->now_us;
@@ -292,7 +292,7 @@ sim_disk_new(struct sim *s, uint32_t node)
     d->node = node;
     d->rlog_disk.ops = &OPS;
     d->rlog_disk.ctx = d;
-    d->keep_first = d->least_first = d->view_first = 1;
+    d->keep_first = d->min_first = d->view_first = 1;
     d->lost_from = UINT64_MAX;
     return d;
 }
@@ -330,7 +330,7 @@ void
 sim_disk_discard(struct sim_disk *d, uint64_t first)
 {
     d->view_count = 0;
-    d->view_first = d->keep_first = d->least_first = first;
+    d->view_first = d->keep_first = d->min_first = first;
     d->claimed = first - 1;
     d->install_position = d->count;
 }
@@ -348,12 +348,12 @@ rebuild_view(struct sim_disk *d)
         else if (index <= d->view_first + d->view_count)
             view_set(d, index, i);
     }
-    if (d->image_count == 0)
+    if (d->snapshot_count == 0)
         return;
     if (mutant_breaks(BROKEN_R9))
         return;
     /* R9. */
-    const struct rlog_snapshot_meta *meta = &d->images[0].meta;
+    const struct rlog_snapshot_meta *meta = &d->snapshots[0].meta;
     const struct rlog_entry *at = sim_disk_entry(d, meta->index);
     bool is_joined = at != NULL ? at->term == meta->term
                                 : d->view_count > 0 && d->view_first == meta->index + 1;
@@ -368,8 +368,8 @@ sim_disk_open(struct sim_disk *d)
     memset(f, 0, sizeof *f);
     f->term = d->term;
     f->vote = d->vote;
-    if (d->image_count > 0)
-        f->snapshot = d->images[0].meta;
+    if (d->snapshot_count > 0)
+        f->snapshot = d->snapshots[0].meta;
     f->first_index = d->view_first;
     f->count = d->view_count;
     f->entries = mem_calloc(d->view_count + 1, sizeof *f->entries);
@@ -395,8 +395,8 @@ static void
 untrim(struct sim_disk *d)
 {
     uint64_t back = sim_range(d->sim, 0, UNTRIM);
-    if (d->keep_first - d->least_first < back)
-        back = d->keep_first - d->least_first;
+    if (d->keep_first - d->min_first < back)
+        back = d->keep_first - d->min_first;
     if (sim_chance(d->sim, 300))
         d->keep_first -= back;
 }
@@ -404,12 +404,12 @@ untrim(struct sim_disk *d)
 void
 sim_disk_stop(struct sim_disk *d, bool is_machine)
 {
-    uint64_t least = is_machine ? d->synced : d->written;
-    if (least < d->install_position)
-        least = d->install_position;
-    uint64_t keep = sim_range(d->sim, least, d->count);
+    uint64_t min = is_machine ? d->synced : d->written;
+    if (min < d->install_position)
+        min = d->install_position;
+    uint64_t keep = sim_range(d->sim, min, d->count);
     if (is_machine && sim_chance(d->sim, 400))
-        keep = least;
+        keep = min;
     if (is_machine && keep > d->lost_from && d->lost_from >= d->install_position)
         keep = d->lost_from;
     sim_log(d->sim, "n%u disk: stream %llu written %llu synced %llu kept %llu", d->node,

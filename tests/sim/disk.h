@@ -4,13 +4,13 @@
 
 #include "sim.h"
 
-#define SIM_IMAGES 8
+#define SIM_SNAPSHOTS 8
 
 struct sim_record {
     struct rlog_entry entry; /* holds a reference */
 };
 
-struct sim_image {
+struct sim_snapshot {
     struct rlog_snapshot_meta meta; /* index 0: none */
     struct bytes data;
     uint32_t holds;
@@ -25,18 +25,19 @@ struct sim_disk {
     struct sim_record *records; /* the stream since the last truncation of the model */
     uint64_t count;             /* records in the stream */
     uint64_t capacity;
-    uint64_t base;        /* records that were there at open: position 0 */
-    uint64_t written;     /* of count */
-    uint64_t synced;      /* of count */
-    uint64_t lost_from;   /* BROKEN_R10: a failed sync lost what is after it */
-    uint64_t keep_first;  /* entries below were trimmed */
-    uint64_t least_first; /* and those below this are not in the stream any more */
-    uint64_t *view;       /* index - view_first -> record number */
+    uint64_t base;       /* records that were there at open: position 0 */
+    uint64_t written;    /* of count */
+    uint64_t synced;     /* of count */
+    uint64_t lost_from;  /* BROKEN_R10: a failed sync lost what is after it */
+    uint64_t keep_first; /* entries below were trimmed */
+    uint64_t min_first;  /* and those below this are not in the stream any more */
+    uint64_t *view;      /* index - view_first -> record number */
     uint64_t view_first, view_count, view_capacity;
-    struct sim_image images[SIM_IMAGES]; /* [0] is in force; older ones while held */
-    uint32_t image_count;
-    struct sim_image local; /* being written */
-    struct sim_image incoming;
+    struct sim_snapshot
+        snapshots[SIM_SNAPSHOTS]; /* [0] is in force; older ones while held */
+    uint32_t snapshot_count;
+    struct sim_snapshot local; /* being written */
+    struct sim_snapshot incoming;
     uint64_t local_generation, incoming_generation;
     bool is_local_finished; /* it is whole: a death may find it in force, or not */
     bool is_installing;     /* so is the incoming one, with the log or without */
@@ -62,7 +63,7 @@ void sim_disk_push(struct sim_disk *d,
                    uint64_t number,
                    void *object);
 /* A disk's work ends after what it did before; it takes least to most. */
-uint64_t sim_disk_done_at(struct sim_disk *d, uint64_t least_us, uint64_t most_us);
+uint64_t sim_disk_done_at(struct sim_disk *d, uint64_t min_us, uint64_t max_us);
 /* The record that holds index, which must be in the view. */
 uint64_t sim_disk_record(const struct sim_disk *d, uint64_t index);
 /* The log is discarded; the next entry is first. */
@@ -70,7 +71,7 @@ void sim_disk_discard(struct sim_disk *d, uint64_t first);
 
 /* disk_snapshot.c: operations of struct rlog_disk_ops. */
 void sim_snapshot_begin(void *ctx, const struct rlog_snapshot_meta *meta);
-void sim_snapshot_write(void *ctx, struct blob *piece);
+void sim_snapshot_write(void *ctx, struct blob *chunk);
 void sim_snapshot_finish(void *ctx);
 void sim_snapshot_cancel(void *ctx);
 uint64_t sim_snapshot_backlog(void *ctx);
@@ -80,7 +81,7 @@ void sim_incoming_finish(void *ctx);
 void sim_incoming_cancel(void *ctx);
 void sim_incoming_install(void *ctx);
 enum status sim_snapshot_read(
-    void *ctx, uint64_t index, uint64_t offset, size_t max, struct blob **ret_piece);
+    void *ctx, uint64_t index, uint64_t offset, size_t max, struct blob **ret_chunk);
 void sim_snapshot_hold(void *ctx, uint64_t index);
 void sim_snapshot_release(void *ctx, uint64_t index);
 void sim_snapshot_event(struct sim_disk *d,

@@ -76,7 +76,7 @@ sim_disk_get_term(const struct sim_disk *d, uint64_t *ret_term, uint64_t *ret_vo
 uint64_t
 sim_disk_snapshot(const struct sim_disk *d)
 {
-    return d->image_count > 0 ? d->images[0].meta.index : 0;
+    return d->snapshot_count > 0 ? d->snapshots[0].meta.index : 0;
 }
 
 uint64_t
@@ -94,6 +94,6 @@ sim_disk_members(const struct sim_disk *d, struct rlog_members *ret_members)
             rlog_members_decode(rlog_payload(e), ret_members) == ST_OK)
             return i;
     }
-    *ret_members = d->images[0].meta.members; /* all zero without a snapshot */
-    return d->images[0].meta.members_index;
+    *ret_members = d->snapshots[0].meta.members; /* all zero without a snapshot */
+    return d->snapshots[0].meta.members_index;
 }

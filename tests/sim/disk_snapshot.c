@@ -9,28 +9,28 @@
 #include <string.h>
 
 static void
-image_clear(struct sim_image *image)
+snapshot_clear(struct sim_snapshot *snapshot)
 {
-    bytes_fini(&image->data);
-    memset(image, 0, sizeof *image);
+    bytes_fini(&snapshot->data);
+    memset(snapshot, 0, sizeof *snapshot);
 }
 
 void
 sim_snapshot_begin(void *ctx, const struct rlog_snapshot_meta *meta)
 {
     struct sim_disk *d = ctx;
-    image_clear(&d->local);
+    snapshot_clear(&d->local);
     d->local.meta = *meta;
     d->is_local_finished = false;
     d->local_generation++;
 }
 
 void
-sim_snapshot_write(void *ctx, struct blob *piece)
+sim_snapshot_write(void *ctx, struct blob *chunk)
 {
     struct sim_disk *d = ctx;
-    bytes_put_slice(&d->local.data, blob_slice(piece));
-    blob_put(piece);
+    bytes_put_slice(&d->local.data, blob_slice(chunk));
+    blob_put(chunk);
 }
 
 static void
@@ -48,15 +48,15 @@ push_snapshot(struct sim_disk *d,
 }
 
 static void
-seal(struct sim_image *image)
+seal(struct sim_snapshot *snapshot)
 {
-    image->meta.size_bytes = image->data.size;
-    image->meta.crc = crc32c(0, image->data.data, image->data.size);
+    snapshot->meta.size_bytes = snapshot->data.size;
+    snapshot->meta.crc = crc32c(0, snapshot->data.data, snapshot->data.size);
 }
 
 /* All of the reserve, or room. */
 static bool
-has_room_for_image(struct sim_disk *d)
+has_room_for_snapshot(struct sim_disk *d)
 {
     if (d->sim->now_us >= d->full_until_us)
         return true;
@@ -69,14 +69,14 @@ void
 sim_snapshot_finish(void *ctx)
 {
     struct sim_disk *d = ctx;
-    bool has_room = has_room_for_image(d);
+    bool has_capacity = has_room_for_snapshot(d);
     uint64_t at =
         d->sim->now_us > d->stall_until_us ? d->sim->now_us : d->stall_until_us;
     if (at < d->slow_until_us)
         at += d->slow_ms * 1000; /* a snapshot is synced too */
     seal(&d->local);
-    d->is_local_finished = has_room;
-    push_snapshot(d, has_room ? RLOG_SNAPSHOT_STORED : RLOG_SNAPSHOT_FAILED,
+    d->is_local_finished = has_capacity;
+    push_snapshot(d, has_capacity ? RLOG_SNAPSHOT_STORED : RLOG_SNAPSHOT_FAILED,
                   d->local_generation, 0, at + sim_range(d->sim, 1000, 80000));
 }
 
@@ -84,7 +84,7 @@ void
 sim_snapshot_cancel(void *ctx)
 {
     struct sim_disk *d = ctx;
-    image_clear(&d->local);
+    snapshot_clear(&d->local);
     d->is_local_finished = false;
     d->local_generation++;
 }
@@ -100,7 +100,7 @@ void
 sim_incoming_begin(void *ctx, const struct rlog_snapshot_meta *meta)
 {
     struct sim_disk *d = ctx;
-    image_clear(&d->incoming);
+    snapshot_clear(&d->incoming);
     d->incoming.meta = *meta;
     d->incoming_generation++;
 }
@@ -110,7 +110,7 @@ sim_incoming_write(void *ctx, struct blob *blob, uint32_t offset, uint32_t size)
 {
     struct sim_disk *d = ctx;
     bytes_put(&d->incoming.data, blob->data + offset, size);
-    push_snapshot(d, RLOG_SNAPSHOT_PIECE, d->incoming_generation, d->incoming.data.size,
+    push_snapshot(d, RLOG_SNAPSHOT_CHUNK, d->incoming_generation, d->incoming.data.size,
                   d->sim->now_us + sim_range(d->sim, 100, 3000));
 }
 
@@ -120,9 +120,9 @@ sim_incoming_finish(void *ctx)
     struct sim_disk *d = ctx;
     struct rlog_snapshot_meta wanted = d->incoming.meta;
     seal(&d->incoming);
-    bool is_good = wanted.size_bytes == d->incoming.meta.size_bytes &&
-                   wanted.crc == d->incoming.meta.crc && has_room_for_image(d);
-    push_snapshot(d, is_good ? RLOG_SNAPSHOT_COMPLETE : RLOG_SNAPSHOT_REFUSED,
+    bool is_valid = wanted.size_bytes == d->incoming.meta.size_bytes &&
+                    wanted.crc == d->incoming.meta.crc && has_room_for_snapshot(d);
+    push_snapshot(d, is_valid ? RLOG_SNAPSHOT_COMPLETE : RLOG_SNAPSHOT_REFUSED,
                   d->incoming_generation, 0,
                   d->sim->now_us + sim_range(d->sim, 1000, 20000));
 }
@@ -131,7 +131,7 @@ void
 sim_incoming_cancel(void *ctx)
 {
     struct sim_disk *d = ctx;
-    image_clear(&d->incoming);
+    snapshot_clear(&d->incoming);
     d->incoming_generation++;
 }
 
@@ -145,12 +145,12 @@ sim_incoming_install(void *ctx)
     sim_trigger(d->sim, TRIGGER_INSTALLING, d->node, 0);
 }
 
-static struct sim_image *
-find_image(struct sim_disk *d, uint64_t index)
+static struct sim_snapshot *
+find_snapshot(struct sim_disk *d, uint64_t index)
 {
-    for (uint32_t i = 0; i < d->image_count; i++)
-        if (d->images[i].meta.index == index)
-            return &d->images[i];
+    for (uint32_t i = 0; i < d->snapshot_count; i++)
+        if (d->snapshots[i].meta.index == index)
+            return &d->snapshots[i];
     return NULL;
 }
 
@@ -158,55 +158,56 @@ find_image(struct sim_disk *d, uint64_t index)
 static void
 drop_old(struct sim_disk *d)
 {
-    uint32_t count = d->image_count > 0;
-    for (uint32_t i = 1; i < d->image_count; i++) {
-        if (d->images[i].holds > 0)
-            d->images[count++] = d->images[i];
+    uint32_t count = d->snapshot_count > 0;
+    for (uint32_t i = 1; i < d->snapshot_count; i++) {
+        if (d->snapshots[i].holds > 0)
+            d->snapshots[count++] = d->snapshots[i];
         else
-            image_clear(&d->images[i]);
+            snapshot_clear(&d->snapshots[i]);
     }
-    d->image_count = count;
+    d->snapshot_count = count;
 }
 
 static void
-put_in_force(struct sim_disk *d, struct sim_image *image)
+put_in_force(struct sim_disk *d, struct sim_snapshot *snapshot)
 {
     drop_old(d);
-    assert(d->image_count < SIM_IMAGES);
-    memmove(&d->images[1], &d->images[0], d->image_count * sizeof d->images[0]);
-    d->images[0] = *image;
-    d->image_count++;
-    memset(image, 0, sizeof *image);
+    assert(d->snapshot_count < SIM_SNAPSHOTS);
+    memmove(&d->snapshots[1], &d->snapshots[0],
+            d->snapshot_count * sizeof d->snapshots[0]);
+    d->snapshots[0] = *snapshot;
+    d->snapshot_count++;
+    memset(snapshot, 0, sizeof *snapshot);
     drop_old(d);
 }
 
 enum status
 sim_snapshot_read(
-    void *ctx, uint64_t index, uint64_t offset, size_t max, struct blob **ret_piece)
+    void *ctx, uint64_t index, uint64_t offset, size_t max, struct blob **ret_chunk)
 {
-    const struct sim_image *image = find_image(ctx, index);
-    if (image == NULL)
+    const struct sim_snapshot *snapshot = find_snapshot(ctx, index);
+    if (snapshot == NULL)
         return ST_NOTFOUND;
-    size_t left = offset < image->data.size ? image->data.size - offset : 0;
-    *ret_piece =
-        blob_copy(slice_of(image->data.data + offset, left < max ? left : max));
+    size_t left = offset < snapshot->data.size ? snapshot->data.size - offset : 0;
+    *ret_chunk =
+        blob_copy(slice_of(snapshot->data.data + offset, left < max ? left : max));
     return ST_OK;
 }
 
 void
 sim_snapshot_hold(void *ctx, uint64_t index)
 {
-    struct sim_image *image = find_image(ctx, index);
-    assert(image != NULL);
-    image->holds++;
+    struct sim_snapshot *snapshot = find_snapshot(ctx, index);
+    assert(snapshot != NULL);
+    snapshot->holds++;
 }
 
 void
 sim_snapshot_release(void *ctx, uint64_t index)
 {
-    struct sim_image *image = find_image(ctx, index);
-    assert(image != NULL && image->holds > 0);
-    image->holds--;
+    struct sim_snapshot *snapshot = find_snapshot(ctx, index);
+    assert(snapshot != NULL && snapshot->holds > 0);
+    snapshot->holds--;
     drop_old(ctx);
 }
 
@@ -227,7 +228,7 @@ sim_snapshot_event(struct sim_disk *d,
     if (e->event == RLOG_SNAPSHOT_STORED)
         put_in_force(d, &d->local);
     if (is_local) {
-        image_clear(&d->local);
+        snapshot_clear(&d->local);
         d->is_local_finished = false;
     }
     if (e->event == RLOG_SNAPSHOT_INSTALLED) {
@@ -249,7 +250,7 @@ end_pending(struct sim_disk *d)
 {
     bool is_newer =
         d->is_local_finished &&
-        (d->image_count == 0 || d->local.meta.index > d->images[0].meta.index);
+        (d->snapshot_count == 0 || d->local.meta.index > d->snapshots[0].meta.index);
     if (is_newer && sim_chance(d->sim, 500))
         put_in_force(d, &d->local);
     if (!d->is_installing || sim_chance(d->sim, 400))
@@ -263,12 +264,12 @@ end_pending(struct sim_disk *d)
 void
 sim_snapshots_stop(struct sim_disk *d)
 {
-    for (uint32_t i = 0; i < d->image_count; i++)
-        d->images[i].holds = 0;
+    for (uint32_t i = 0; i < d->snapshot_count; i++)
+        d->snapshots[i].holds = 0;
     end_pending(d);
     d->is_local_finished = d->is_installing = false;
-    image_clear(&d->local);
-    image_clear(&d->incoming);
+    snapshot_clear(&d->local);
+    snapshot_clear(&d->incoming);
     d->local_generation++;
     d->incoming_generation++;
     drop_old(d);
@@ -278,7 +279,7 @@ void
 sim_snapshots_drop(struct sim_disk *d)
 {
     sim_snapshots_stop(d);
-    for (uint32_t i = 0; i < d->image_count; i++)
-        image_clear(&d->images[i]);
-    d->image_count = 0;
+    for (uint32_t i = 0; i < d->snapshot_count; i++)
+        snapshot_clear(&d->snapshots[i]);
+    d->snapshot_count = 0;
 }

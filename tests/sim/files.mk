@@ -59,24 +59,24 @@ tests_sim_holdfast_sim_CPPFLAGS = $(AM_CPPFLAGS) \
 	-DRLOG_INFLIGHT_ENTRIES=64 -DRLOG_PEER_WINDOW_BYTES=16384u \
 	-DRLOG_UNCOMMITTED_ENTRIES=256 -DRLOG_UNCOMMITTED_BYTES=262144u \
 	-DRLOG_APPLY_ENTRIES=64 -DRLOG_APPLY_BYTES=32768u \
-	-DLIMIT_LOAN_BYTES=128 -DLIMIT_CHANNEL_BYTES=4096u -DLIMIT_CHANNEL_FRAME_BYTES=512u
+	-DLIMIT_BODY_REF_BYTES=128 -DLIMIT_CHANNEL_BYTES=4096u -DLIMIT_CHANNEL_FRAME_BYTES=512u
 tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=broker_take_batch,--wrap=reply_id,--wrap=batch_barrier \
-	-Wl,--wrap=clock_tick,--wrap=timekeeper_tick,--wrap=timekeeper_lead \
-	-Wl,--wrap=journal_note,--wrap=state_apply,--wrap=state_epoch,--wrap=queue_publish \
-	-Wl,--wrap=message_to_dlq,--wrap=session_end,--wrap=image_loader_finish \
+	-Wl,--wrap=clock_tick,--wrap=cluster_clock_tick,--wrap=cluster_clock_lead \
+	-Wl,--wrap=undo_log_add,--wrap=state_apply,--wrap=state_epoch,--wrap=queue_publish \
+	-Wl,--wrap=message_to_dlq,--wrap=session_end,--wrap=snapshot_loader_finish \
 	-Wl,--wrap=message_lease,--wrap=message_redrive,--wrap=queue_create,--wrap=dedup_find \
-	-Wl,--wrap=run_takes,--wrap=run_set,--wrap=runners_begin,--wrap=timer_set,--wrap=call_answer \
-	-Wl,--wrap=filter_passes,--wrap=queue_replay,--wrap=feeder_replay,--wrap=topic_undo \
-	-Wl,--wrap=subscription_takes,--wrap=subscription_defaults \
-	-Wl,--wrap=broker_handle,--wrap=broker_attach,--wrap=broker_take_parcels,--wrap=broker_await_gateways \
-	-Wl,--wrap=receipts_note,--wrap=receipts_note_taken,--wrap=receipts_write,--wrap=receipts_write_kept \
-	-Wl,--wrap=receipts_close_origin,--wrap=session_attach \
-	-Wl,--wrap=gateway_recover,--wrap=gateway_receive,--wrap=channel_receive \
-	-Wl,--wrap=hub_turn,--wrap=broker_pause_origin,--wrap=channel_first_unsent \
-	-Wl,--wrap=call_new_release,--wrap=message_return \
+	-Wl,--wrap=task_matches,--wrap=task_set,--wrap=task_runners_begin,--wrap=timer_set,--wrap=api_reply \
+	-Wl,--wrap=filter_passes,--wrap=queue_replay,--wrap=backfill_replay,--wrap=topic_undo \
+	-Wl,--wrap=subscription_matches,--wrap=subscription_defaults \
+	-Wl,--wrap=broker_handle,--wrap=broker_reattach,--wrap=broker_take_rpcs,--wrap=broker_await_gateways \
+	-Wl,--wrap=reply_log_add,--wrap=reply_log_add_presettled,--wrap=reply_log_write,--wrap=reply_log_write_buffered \
+	-Wl,--wrap=reply_log_close_origin,--wrap=session_reattach \
+	-Wl,--wrap=gateway_failover,--wrap=gateway_receive,--wrap=channel_receive \
+	-Wl,--wrap=gateway_leader_tick,--wrap=broker_pause_origin,--wrap=channel_first_unsent \
+	-Wl,--wrap=api_new_release,--wrap=message_requeue \
 	-Wl,--wrap=entry_add \
-	-Wl,--wrap=link_credit,--wrap=link_detach,--wrap=settle_message,--wrap=publish_handle,--wrap=trail_set_text \
+	-Wl,--wrap=link_credit,--wrap=link_detach,--wrap=settle_message,--wrap=publish_handle,--wrap=msg_history_set_text \
 	-Wl,--wrap=message_assign,--wrap=message_move,--wrap=waiting_ready,--wrap=keys_ready
 tests_sim_holdfast_sim_LDADD = tests/sim/libsmall.a $(BROKER_LIBS) $(RAFT_LIBS)
 

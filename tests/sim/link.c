@@ -12,12 +12,12 @@
 static struct blob *
 flatten(const struct rlog_frame *frame)
 {
-    size_t size = frame->head.size;
+    size_t size = frame->header.size;
     for (uint32_t i = 0; i < frame->count; i++)
         size += frame->entries[i].size;
     struct blob *body = blob_new(size);
-    memcpy(body->data, frame->head.data, frame->head.size);
-    size_t at = frame->head.size;
+    memcpy(body->data, frame->header.data, frame->header.size);
+    size_t at = frame->header.size;
     for (uint32_t i = 0; i < frame->count; i++) {
         struct slice payload = rlog_payload(&frame->entries[i]);
         if (payload.size > 0)
@@ -103,9 +103,9 @@ push_change(
 {
     uint64_t number = peer | (uint64_t)is_up << 32 | (uint64_t)is_refused << 33;
     uint64_t at_us = s->now_us + sim_range(s, 100, 5000);
-    if (at_us <= a->link_told_us[peer])
-        at_us = a->link_told_us[peer] + 1; /* in their order */
-    a->link_told_us[peer] = at_us;
+    if (at_us <= a->link_reported_us[peer])
+        at_us = a->link_reported_us[peer] + 1; /* in their order */
+    a->link_reported_us[peer] = at_us;
     sim_push(s, at_us,
              &(struct sim_event){.type = EVENT_LINK,
                                  .target = a->id,

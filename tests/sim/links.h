@@ -15,7 +15,7 @@ struct sim_client;
 /* What such a client knows of its one link. */
 struct link_client {
     bool is_producer;
-    bool is_taking;
+    bool is_presettled;
     uint64_t unsure; /* a message whose publish had no answer, or 0 */
     uint64_t limit;  /* of its credit; it never falls */
     uint64_t heard_us;
@@ -26,9 +26,9 @@ struct link_client {
 /* A message. Its number, from 1 on, is its body, its dedupid and its requests' context. */
 struct linked {
     struct uuid id;
-    uint64_t holder; /* the connection that was sent it and has said nothing, or 0 */
-    uint64_t holder_reign; /* in which it was sent */
-    bool has_passed;       /* its node has given it to that client */
+    uint64_t consumer; /* the connection that was sent it and has said nothing, or 0 */
+    uint64_t consumer_epoch; /* in which it was sent */
+    bool has_passed;         /* its node has given it to that client */
     uint32_t
         counts_seen; /* a bit for each count of deliveries that a client has seen */
     bool is_confirmed;
@@ -39,7 +39,7 @@ struct linked {
 
 /* client_links.c */
 void links_wake(struct sim *s, struct sim_client *c);
-void links_got(struct sim *s, struct sim_client *c, const struct parcel *parcel);
+void links_got(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc);
 
 /* checker_links.c */
 bool links_may_take(const struct sim *s); /* in this world */
@@ -47,7 +47,7 @@ uint64_t links_new(struct sim *s);
 struct linked *links_message(struct sim *s, uint64_t number);
 /* A parcel leaves a broker for a client that listens. */
 void
-links_told(struct sim *s, const struct sim_conn *conn, const struct parcel *parcel);
+links_reported(struct sim *s, const struct sim_conn *conn, const struct rpc_msg *rpc);
 /* A delivery leaves the client's node. */
 void links_passed(struct sim *s, const struct sim_conn *conn, const struct delivery *d);
 /* A delivery has reached the client's program. */

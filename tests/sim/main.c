@@ -190,7 +190,7 @@ print_counts(const struct sim_counts *c)
     (void)printf("nodes: elections %llu, reigns %llu, freezes %llu, gates opened %llu, "
                  "torn tails %llu, rejoined blank %llu, member changes %llu, snapshots "
                  "%llu (refused %llu), installs %llu, fatal errors %llu\n",
-                 (unsigned long long)c->elections, (unsigned long long)c->reigns,
+                 (unsigned long long)c->elections, (unsigned long long)c->epochs,
                  (unsigned long long)c->freezes, (unsigned long long)c->gates,
                  (unsigned long long)c->torn, (unsigned long long)c->rejoins,
                  (unsigned long long)c->members, (unsigned long long)c->snapshots,
@@ -219,7 +219,7 @@ print_counts(const struct sim_counts *c)
                  "%llu, later parts of frames %llu\n",
                  (unsigned long long)c->attached, (unsigned long long)c->recovered,
                  (unsigned long long)c->asked_again, (unsigned long long)c->twins,
-                 (unsigned long long)c->closed, (unsigned long long)c->loans,
+                 (unsigned long long)c->closed, (unsigned long long)c->body_refs,
                  (unsigned long long)c->parts);
     print_faults(c);
 }
@@ -294,7 +294,8 @@ find_mutant(const struct command *c, const struct mutant *m)
     if (is_found)
         (void)printf("mutant %-7s found by %s %4llu: %s; %s\n", m->name,
                      m->plan == NULL ? "seed" : "its plan in world",
-                     (unsigned long long)total.first_failed, m->what, total.first_why);
+                     (unsigned long long)total.first_failed, m->what,
+                     total.first_reason);
     else if (total.failed > 0)
         (void)printf("mutant %-7s NOT shown: the real code fails too\n", m->name);
     else

@@ -4,34 +4,34 @@
 #include "mutant.h"
 #include "replica/clock.h"
 
-WRAPPED(timekeeper_tick);
-WRAPPED(timekeeper_lead);
+WRAPPED(cluster_clock_tick);
+WRAPPED(cluster_clock_lead);
 WRAPPED(clock_tick);
 
 /* Counts only this node's clock, as if it were the only voter. */
 static void
-ignore_peers(struct timekeeper *t)
+ignore_peers(struct cluster_clock *t)
 {
     t->voters[0] = t->id;
     t->voter_count = 1;
 }
 
 struct clock_event
-__wrap_timekeeper_tick(struct timekeeper *t, uint64_t now_ms, uint64_t wall_ms)
+__wrap_cluster_clock_tick(struct cluster_clock *t, uint64_t now_ms, uint64_t wall_ms)
 {
     if (mutant_breaks(BROKEN_CLOCK) && t->is_leader)
         ignore_peers(t);
     if ((mutant_breaks(BROKEN_CLOCK_STEP) && t->side < 0) ||
         (mutant_breaks(BROKEN_CLOCK_SLOW) && t->side > 0))
         t->side_since_ms = now_ms;
-    return __real_timekeeper_tick(t, now_ms, wall_ms);
+    return __real_cluster_clock_tick(t, now_ms, wall_ms);
 }
 
 uint64_t
-__wrap_timekeeper_lead(struct timekeeper *t,
-                       uint64_t term,
-                       uint64_t floor_ms,
-                       uint64_t now_ms)
+__wrap_cluster_clock_lead(struct cluster_clock *t,
+                          uint64_t term,
+                          uint64_t floor_ms,
+                          uint64_t now_ms)
 {
     if (mutant_breaks(BROKEN_CLOCK_START) && floor_ms < t->wall.ms)
         floor_ms = t->wall.ms;
@@ -41,7 +41,7 @@ __wrap_timekeeper_lead(struct timekeeper *t,
         t->voter_count = 1;
         t->voters[0] = 0;
     }
-    return __real_timekeeper_lead(t, term, floor_ms, now_ms);
+    return __real_cluster_clock_lead(t, term, floor_ms, now_ms);
 }
 
 uint64_t

@@ -10,7 +10,7 @@ WRAPPED(link_credit);
 WRAPPED(link_detach);
 WRAPPED(settle_message);
 WRAPPED(publish_handle);
-WRAPPED(trail_set_text);
+WRAPPED(msg_history_set_text);
 
 void
 __wrap_link_credit(struct broker *b, struct client *c, struct request *r)
@@ -28,13 +28,13 @@ __wrap_link_detach(struct broker *b, struct client *c)
 
 uint64_t
 __wrap_settle_message(struct broker *b,
-                      struct part *part,
+                      struct leader_queue *lq,
                       struct message *m,
                       bool is_ack)
 {
-    bool is_taken = m->place == PLACE_WAITING && m->fields.type == BODY_AMQP;
-    uint64_t tag = __real_settle_message(b, part, m, is_ack);
-    return is_taken && mutant_breaks(BROKEN_TAKE) ? TAG_NONE : tag;
+    bool is_taken = m->state == MESSAGE_WAITING && m->fields.type == BODY_AMQP;
+    uint64_t tag = __real_settle_message(b, lq, m, is_ack);
+    return is_taken && mutant_breaks(BROKEN_TAKE) ? BATCH_NONE : tag;
 }
 
 void
@@ -46,8 +46,8 @@ __wrap_publish_handle(struct broker *b, struct client *c, struct request *r)
 }
 
 void
-__wrap_trail_set_text(struct state *s, struct message *m, struct slice text)
+__wrap_msg_history_set_text(struct state *s, struct message *m, struct slice text)
 {
-    if (s->journal != NULL || !mutant_breaks(BROKEN_REASON))
-        __real_trail_set_text(s, m, text);
+    if (s->undo_log != NULL || !mutant_breaks(BROKEN_REASON))
+        __real_msg_history_set_text(s, m, text);
 }

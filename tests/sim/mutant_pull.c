@@ -43,44 +43,44 @@ __wrap_dedup_find(const struct queue *q, struct slice id, uint64_t now_ms)
     return is_forgotten ? NULL : d;
 }
 
-bool __real_run_takes(const struct queue_run *run, const struct message *m);
-bool __wrap_run_takes(const struct queue_run *run, const struct message *m);
+bool __real_task_matches(const struct queue_task *task, const struct message *m);
+bool __wrap_task_matches(const struct queue_task *task, const struct message *m);
 
 bool
-__wrap_run_takes(const struct queue_run *run, const struct message *m)
+__wrap_task_matches(const struct queue_task *task, const struct message *m)
 {
-    struct queue_run changed = *run;
+    struct queue_task changed = *task;
     if (mutant_breaks(BROKEN_SCOPE))
         changed.before_ms = UINT64_MAX;
     if (mutant_breaks(BROKEN_BEHIND))
         changed.before_ms -= 100;
-    return __real_run_takes(&changed, m);
+    return __real_task_matches(&changed, m);
 }
 
-void __real_run_set(struct state *s, struct queue *q, const struct queue_run *run);
-void __wrap_run_set(struct state *s, struct queue *q, const struct queue_run *run);
+void __real_task_set(struct state *s, struct queue *q, const struct queue_task *task);
+void __wrap_task_set(struct state *s, struct queue *q, const struct queue_task *task);
 
 void
-__wrap_run_set(struct state *s, struct queue *q, const struct queue_run *run)
+__wrap_task_set(struct state *s, struct queue *q, const struct queue_task *task)
 {
-    struct queue_run changed = *run;
-    if (mutant_breaks(BROKEN_CANCEL) && run->state == RUN_CANCELLED)
+    struct queue_task changed = *task;
+    if (mutant_breaks(BROKEN_CANCEL) && task->state == TASK_CANCELLED)
         changed.moved = 0;
-    __real_run_set(s, q, &changed);
+    __real_task_set(s, q, &changed);
 }
 
 /* Set while a new leader takes up the runs of a queue. */
 static bool is_resuming;
 
 struct part;
-void __real_runners_begin(struct broker *b, struct part *part);
-void __wrap_runners_begin(struct broker *b, struct part *part);
+void __real_task_runners_begin(struct broker *b, struct part *lq);
+void __wrap_task_runners_begin(struct broker *b, struct part *lq);
 
 void
-__wrap_runners_begin(struct broker *b, struct part *part)
+__wrap_task_runners_begin(struct broker *b, struct part *lq)
 {
     is_resuming = true;
-    __real_runners_begin(b, part);
+    __real_task_runners_begin(b, lq);
     is_resuming = false;
 }
 
@@ -90,19 +90,20 @@ void __wrap_timer_set(struct broker *b, struct timer *timer, uint64_t at_ms);
 void
 __wrap_timer_set(struct broker *b, struct timer *timer, uint64_t at_ms)
 {
-    if (timer->kind == TIMER_RUN && mutant_breaks(BROKEN_RATE))
+    if (timer->kind == TIMER_TASK && mutant_breaks(BROKEN_RATE))
         at_ms -= 50;
     if (!is_resuming || !mutant_breaks(BROKEN_RESUME))
         __real_timer_set(b, timer, at_ms);
 }
 
-WRAPPED(call_answer);
+WRAPPED(api_reply);
 
 void
-__wrap_call_answer(struct broker *b, struct call *call, uint64_t tag)
+__wrap_api_reply(struct broker *b, struct api_request *api_request, uint64_t tag)
 {
-    if (call->verb == CALL_DELETE && call->results[0].code == FAILURE_NO_LEASE &&
+    if (api_request->operation == API_DELETE &&
+        api_request->results[0].code == FAILURE_NO_LEASE &&
         mutant_breaks(BROKEN_DELETE))
-        call->results[0].code = FAILURE_GONE;
-    __real_call_answer(b, call, tag);
+        api_request->results[0].code = FAILURE_GONE;
+    __real_api_reply(b, api_request, tag);
 }

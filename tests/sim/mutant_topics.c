@@ -7,8 +7,8 @@
 
 WRAPPED(filter_passes);
 WRAPPED(queue_replay);
-WRAPPED(feeder_replay);
-WRAPPED(subscription_takes);
+WRAPPED(backfill_replay);
+WRAPPED(subscription_matches);
 WRAPPED(subscription_defaults);
 WRAPPED(topic_undo);
 
@@ -32,40 +32,40 @@ __wrap_queue_replay(struct state *s,
 }
 
 struct feed_result
-__wrap_feeder_replay(struct broker *b,
-                     struct feeder *f,
-                     const struct queue_run *run,
-                     uint32_t most)
+__wrap_backfill_replay(struct broker *b,
+                       struct backfill *f,
+                       const struct queue_task *task,
+                       uint32_t max)
 {
-    struct queue_run changed = *run;
-    bool is_taken_over = f->batch == 0 && run->moved > 0;
+    struct queue_task changed = *task;
+    bool is_taken_over = f->batch == 0 && task->moved > 0;
     if (is_taken_over && mutant_breaks(BROKEN_REWIND))
         changed.cursor =
-            topic_seek(f->part->queue->subscription->topic->topic, run->from_ms);
+            topic_seek(f->lq->queue->subscription->topic->topic, task->from_ms);
     if (is_taken_over && mutant_breaks(BROKEN_SHORT))
         return (struct feed_result){.is_done = true};
-    return __real_feeder_replay(b, f, &changed, most);
+    return __real_backfill_replay(b, f, &changed, max);
 }
 
 bool
-__wrap_subscription_takes(const struct subscription *sub, const struct labels *labels)
+__wrap_subscription_matches(const struct subscription *sub, const struct labels *labels)
 {
     return (sub->fields.is_paused && mutant_breaks(BROKEN_OVERTAKE)) ||
-           __real_subscription_takes(sub, labels);
+           __real_subscription_matches(sub, labels);
 }
 
 void
 __wrap_subscription_defaults(uint64_t *settings)
 {
     __real_subscription_defaults(settings);
-    if (mutant_breaks(BROKEN_STORY))
+    if (mutant_breaks(BROKEN_HISTORY_REPORT))
         settings[SETTING_KEY_MODE] = KEY_MODE_NONE;
 }
 
 void
-__wrap_topic_undo(const struct note *note)
+__wrap_topic_undo(const struct undo_record *note)
 {
-    struct note changed = *note;
-    changed.topic.crc += mutant_breaks(BROKEN_CATALOGUE);
+    struct undo_record changed = *note;
+    changed.topic.crc += mutant_breaks(BROKEN_MANIFEST);
     __real_topic_undo(&changed);
 }

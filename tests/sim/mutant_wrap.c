@@ -49,7 +49,7 @@ __wrap_reply_id(struct broker *b,
                 const struct uuid *id,
                 uint64_t tag)
 {
-    __real_reply_id(b, c, r, id, mutant_breaks(BROKEN_EARLY) ? TAG_NONE : tag);
+    __real_reply_id(b, c, r, id, mutant_breaks(BROKEN_EARLY) ? BATCH_NONE : tag);
 }
 
 uint64_t __real_batch_barrier(struct broker *b);
@@ -59,22 +59,22 @@ uint64_t __wrap_batch_barrier(struct broker *b);
 uint64_t
 __wrap_batch_barrier(struct broker *b)
 {
-    if (mutant_breaks(BROKEN_READ) && !b->is_held)
-        return TAG_NONE;
+    if (mutant_breaks(BROKEN_READ) && !b->is_output_paused)
+        return BATCH_NONE;
     return __real_batch_barrier(b);
 }
 
 /* --- queue --- */
 
-struct note *__real_journal_note(struct state *s, enum note_kind kind);
-struct note *__wrap_journal_note(struct state *s, enum note_kind kind);
+struct undo_record *__real_undo_log_add(struct state *s, enum undo_kind kind);
+struct undo_record *__wrap_undo_log_add(struct state *s, enum undo_kind kind);
 
-struct note *
-__wrap_journal_note(struct state *s, enum note_kind kind)
+struct undo_record *
+__wrap_undo_log_add(struct state *s, enum undo_kind kind)
 {
-    if (mutant_breaks(BROKEN_UNDO) && kind == NOTE_SESSION)
+    if (mutant_breaks(BROKEN_UNDO) && kind == UNDO_SESSION)
         return NULL;
-    return __real_journal_note(s, kind);
+    return __real_undo_log_add(s, kind);
 }
 
 void __real_state_apply(struct state *s, uint64_t index, struct slice entry);
@@ -87,25 +87,25 @@ __wrap_state_apply(struct state *s, uint64_t index, struct slice entry)
 {
     static const struct state *whose;
     static struct record again;
-    static uint64_t stamp_ms;
+    static uint64_t timestamp_ms;
     static uint64_t due;
     struct entry_reader reader;
     struct record record;
     __real_state_apply(s, index, entry);
-    if (!mutant_breaks(BROKEN_TWICE) || s->journal != NULL ||
+    if (!mutant_breaks(BROKEN_TWICE) || s->undo_log != NULL ||
         entry_open(&reader, entry) != ST_OK)
         return;
     const struct queue *q = whose == s ? state_queue(s, again.queue) : NULL;
     if (q != NULL && index >= due) {
         if (queue_session_by_number(q, again.session.session) != NULL)
-            state_apply_record(s, &again, stamp_ms);
+            state_apply_record(s, &again, timestamp_ms);
         whose = NULL;
     }
     while (whose == NULL && entry_next(&reader, &record) == ST_OK)
         if (record.type == RECORD_SESSION_SAVE) {
             whose = s;
             again = record;
-            stamp_ms = reader.stamp_ms;
+            timestamp_ms = reader.timestamp_ms;
             due = index + 20;
         }
 }
@@ -116,12 +116,13 @@ drop_a_hold(struct state *s, uint64_t now_ms)
 {
     LIST_FOREACH (node, &s->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        for (struct tree_node *t = tree_first(&q->line); t != NULL; t = tree_next(t)) {
-            const struct session *x = CONTAINER_OF(t, struct session, in_line);
-            const struct list_node *first = list_first(&x->held);
+        for (struct tree_node *t = tree_first(&q->session_order); t != NULL;
+             t = tree_next(t)) {
+            const struct session *x = CONTAINER_OF(t, struct session, in_session_order);
+            const struct list_node *first = list_first(&x->unacked);
             if (first == NULL)
                 continue;
-            struct message *m = CONTAINER_OF(first, struct message, in_held);
+            struct message *m = CONTAINER_OF(first, struct message, in_unacked);
             message_release(s, m, m->order, now_ms);
             return;
         }
@@ -137,45 +138,46 @@ drop_a_lease(struct state *s, uint64_t now_ms)
         struct message *m = leased_first(q);
         if (m == NULL || m->deliveries > 1)
             continue;
-        struct message_spot spot = message_waits_at(m, m->order, now_ms);
-        message_move(s, m, &spot, NULL);
+        struct message_position position = message_waits_at(m, m->order, now_ms);
+        message_move(s, m, &position, NULL);
     }
 }
 
 void __real_message_move(struct state *s,
                          struct message *m,
-                         const struct message_spot *to,
-                         const struct trail_event *event);
+                         const struct message_position *to,
+                         const struct msg_history_event *event);
 void __wrap_message_move(struct state *s,
                          struct message *m,
-                         const struct message_spot *to,
-                         const struct trail_event *event);
+                         const struct message_position *to,
+                         const struct msg_history_event *event);
 
 void
 __wrap_message_move(struct state *s,
                     struct message *m,
-                    const struct message_spot *to,
-                    const struct trail_event *event)
+                    const struct message_position *to,
+                    const struct msg_history_event *event)
 {
-    struct message_spot spot = *to;
-    bool is_back = m->place == PLACE_LEASED && to->place == PLACE_WAITING;
+    struct message_position position = *to;
+    bool is_back = m->state == MESSAGE_LEASED && to->state == MESSAGE_WAITING;
     if (is_back && mutant_breaks(BROKEN_HANDLE))
-        spot.given.lease = 0;
+        position.given.lease = 0;
     if (is_back && mutant_breaks(BROKEN_COUNT))
-        spot.deliveries = 0;
+        position.deliveries = 0;
     if (is_back && mutant_breaks(BROKEN_RETRY) && event != NULL)
-        spot.ready_ms = event->at_ms;
+        position.ready_ms = event->at_ms;
     struct queue *from = m->queue;
-    bool is_run = event != NULL && event->kind == TRAIL_REDRIVEN && to->queue != from;
+    bool is_run =
+        event != NULL && event->kind == MSG_HISTORY_REDRIVEN && to->queue != from;
     if (is_run && mutant_breaks(BROKEN_ANEW))
-        spot.deliveries = m->deliveries;
+        position.deliveries = m->deliveries;
     if (is_run && mutant_breaks(BROKEN_BOTH)) {
         struct record_publish copy = message_publish(m);
-        __real_message_move(s, m, &spot, event);
+        __real_message_move(s, m, &position, event);
         queue_publish(s, from, &copy, blob_get(m->body));
         return;
     }
-    __real_message_move(s, m, &spot, event);
+    __real_message_move(s, m, &position, event);
 }
 
 /* The first that waits, if it has come back from another queue. */
@@ -184,7 +186,7 @@ drop_a_moved(struct state *s)
 {
     LIST_FOREACH (node, &s->queues) {
         struct message *m = waiting_first(CONTAINER_OF(node, struct queue, in_state));
-        if (m != NULL && m->given.lease > 0 && m->given.first_ms == 0)
+        if (m != NULL && m->delivery.lease > 0 && m->delivery.first_ms == 0)
             message_remove(s, m);
     }
 }
@@ -198,7 +200,7 @@ __wrap_state_epoch(struct state *s, uint64_t leader, uint64_t now_ms)
     uint64_t floor_ms = s->epoch_floor_ms;
     if (mutant_breaks(BROKEN_SAVE)) {
         s->epoch_leader = leader;
-        s->epoch_floor_ms = s->stamp_ms;
+        s->epoch_floor_ms = s->timestamp_ms;
         return;
     }
     __real_state_epoch(s, leader, now_ms);
@@ -222,7 +224,7 @@ __wrap_keys_ready(const struct queue *q, uint64_t now_ms)
     if ((mode == KEY_MODE_ORDERED && mutant_breaks(BROKEN_KEYS)) ||
         (mode == KEY_MODE_FAIR && mutant_breaks(BROKEN_FAIR)) ||
         (mode == KEY_MODE_LIMIT && mutant_breaks(BROKEN_LIMIT)))
-        return waiting_ripe(q, NULL, now_ms);
+        return waiting_due(q, NULL, now_ms);
     return __real_keys_ready(q, now_ms);
 }
 
@@ -243,9 +245,9 @@ __wrap_queue_publish(struct state *s,
 {
     struct message *m = __real_queue_publish(s, q, publish, body_and_key);
     if (mutant_breaks(BROKEN_DELAY) && m->fields.delay_secs > 0) {
-        struct message_spot spot = message_spot(m);
-        spot.ready_ms -= 300;
-        place_message(m, &spot);
+        struct message_position position = message_position(m);
+        position.ready_ms -= 300;
+        index_move_message(m, &position);
     }
     return m;
 }
@@ -303,8 +305,8 @@ __wrap_session_end(struct state *s,
                    uint64_t now_ms)
 {
     if (mutant_breaks(BROKEN_END)) {
-        LIST_FOREACH_SAFE (node, &x->held) {
-            struct message *m = CONTAINER_OF(node, struct message, in_held);
+        LIST_FOREACH_SAFE (node, &x->unacked) {
+            struct message *m = CONTAINER_OF(node, struct message, in_unacked);
             if (m->fields.durability == 0)
                 continue;
             message_remove(s, m);
@@ -314,17 +316,17 @@ __wrap_session_end(struct state *s,
     __real_session_end(s, x, first_order, now_ms);
 }
 
-enum status __real_image_loader_finish(struct image_loader *l,
-                                       struct state **ret_state);
-enum status __wrap_image_loader_finish(struct image_loader *l,
-                                       struct state **ret_state);
+enum status __real_snapshot_loader_finish(struct snapshot_loader *l,
+                                          struct state **ret_state);
+enum status __wrap_snapshot_loader_finish(struct snapshot_loader *l,
+                                          struct state **ret_state);
 
 /* The digest in the image was right: the loader is what is wrong. */
 enum status
-__wrap_image_loader_finish(struct image_loader *l, struct state **ret_state)
+__wrap_snapshot_loader_finish(struct snapshot_loader *l, struct state **ret_state)
 {
-    enum status st = __real_image_loader_finish(l, ret_state);
-    bool is_hole = mutant_breaks(BROKEN_IMAGE);
+    enum status st = __real_snapshot_loader_finish(l, ret_state);
+    bool is_hole = mutant_breaks(BROKEN_SNAPSHOT);
     if (st != ST_OK || (!is_hole && !mutant_breaks(BROKEN_BODY)))
         return st;
     LIST_FOREACH (node, &(*ret_state)->queues) {
@@ -333,7 +335,7 @@ __wrap_image_loader_finish(struct image_loader *l, struct state **ret_state)
         if (first == NULL)
             continue;
         struct message *m = CONTAINER_OF(first, struct message, in_ids);
-        if (is_hole && m->place == PLACE_WAITING)
+        if (is_hole && m->state == MESSAGE_WAITING)
             message_remove(*ret_state, m);
         else if (!is_hole && m->body->size > 20)
             m->body->data[20] ^= 1;

@@ -143,7 +143,7 @@ flip(struct sim *s, const struct deed *d)
         return false;
     if (d->who->is_alive)
         sim_node_kill(s, d->who, false);
-    sim_node_set_aside(s, d->who);
+    sim_node_quarantine(s, d->who);
     restart_in(s, d->who, d->fault->length_ms * 1000);
     return true;
 }

@@ -28,21 +28,21 @@ send_cb(void *ctx, uint64_t peer, const struct rlog_frame *frame)
 }
 
 static void
-begin_reign(struct sim *s, struct sim_node *n)
+begin_epoch(struct sim *s, struct sim_node *n)
 {
-    n->reign = ++s->reign_count;
-    if (s->reign_count >= s->reign_capacity) {
-        s->reign_capacity = s->reign_capacity == 0 ? 64 : s->reign_capacity * 2;
-        s->reigns = mem_realloc(s->reigns, s->reign_capacity * sizeof *s->reigns);
+    n->epoch = ++s->epoch_count;
+    if (s->epoch_count >= s->epoch_capacity) {
+        s->epoch_capacity = s->epoch_capacity == 0 ? 64 : s->epoch_capacity * 2;
+        s->epochs = mem_realloc(s->epochs, s->epoch_capacity * sizeof *s->epochs);
     }
     struct rlog_status log;
     rlog_get_status(replica_rlog(n->replica), &log);
-    s->reigns[0] = (struct sim_reign){.term = 0}; /* of connections that had none */
-    s->reigns[n->reign] = (struct sim_reign){
+    s->epochs[0] = (struct sim_epoch){.term = 0}; /* of connections that had none */
+    s->epochs[n->epoch] = (struct sim_epoch){
         .began_us = s->now_us,
         .term = log.term,
         .began_ms = broker_cluster_time_ms(replica_broker(n->replica))};
-    s->counts.reigns++;
+    s->counts.epochs++;
     sim_log(s, "n%u cluster time is %lld ms behind", n->id,
             (long long)sim_true_ms(s) -
                 (long long)broker_cluster_time_ms(replica_broker(n->replica)));
@@ -50,18 +50,18 @@ begin_reign(struct sim *s, struct sim_node *n)
 }
 
 static void
-end_reign(struct sim *s, struct sim_node *n)
+end_epoch(struct sim *s, struct sim_node *n)
 {
-    if (n->reign != 0)
-        s->reigns[n->reign].ended_us = s->now_us;
-    n->reign = 0;
+    if (n->epoch != 0)
+        s->epochs[n->epoch].ended_us = s->now_us;
+    n->epoch = 0;
 }
 
 uint64_t
-sim_reign_over_us(const struct sim *s, uint64_t reign)
+sim_epoch_over_us(const struct sim *s, uint64_t epoch)
 {
-    uint64_t ended_us = s->reigns[reign].ended_us;
-    uint64_t next_us = s->reigns[reign + 1].began_us;
+    uint64_t ended_us = s->epochs[epoch].ended_us;
+    uint64_t next_us = s->epochs[epoch + 1].began_us;
     return ended_us != 0 && ended_us < next_us ? ended_us : next_us;
 }
 
@@ -72,21 +72,21 @@ route_cb(void *ctx, bool is_serving, uint64_t leader)
     struct sim *s = n->sim;
     (void)leader;
     if (is_serving && !n->is_serving)
-        begin_reign(s, n);
+        begin_epoch(s, n);
     if (!is_serving && n->is_serving)
-        end_reign(s, n);
+        end_epoch(s, n);
     n->is_serving = is_serving;
 }
 
 static void
-fatal_cb(void *ctx, enum status why, const char *what)
+fatal_cb(void *ctx, enum status reason, const char *what)
 {
     struct sim_node *n = ctx;
     struct sim *s = n->sim;
     /* After several machine crashes a node may have applied what is gone. */
     if (!n->is_failing && (s->options.mode == MODE_KILLS || s->machine_crashes == 0))
-        sim_violation(s, "node %u: fatal: %s: %s", n->id, status_name(why), what);
-    sim_log(s, "n%u fatal: %s: %s", n->id, status_name(why), what);
+        sim_violation(s, "node %u: fatal: %s: %s", n->id, status_name(reason), what);
+    sim_log(s, "n%u fatal: %s: %s", n->id, status_name(reason), what);
     s->counts.fatals++;
     n->fatal_count++;
     n->is_dying = true;
@@ -212,13 +212,13 @@ sim_node_kill(struct sim *s, struct sim_node *n, bool is_machine)
     sim_log(s, "n%u %s", n->id, is_machine ? "MACHINE CRASH" : "kill");
     n->is_alive = false;
     n->is_serving = n->is_failing = false;
-    end_reign(s, n);
+    end_epoch(s, n);
     if (is_machine)
         n->is_crashed = true;
     sim_conns_hang_up(s, n);
     struct list_node *node;
-    while ((node = list_pop_front(&n->parcels)) != NULL)
-        parcel_free(CONTAINER_OF(node, struct parcel, in_queue));
+    while ((node = list_pop_front(&n->rpcs)) != NULL)
+        rpc_free(CONTAINER_OF(node, struct rpc_msg, in_queue));
     replica_close(n->replica);
     n->replica = NULL;
     sim_disk_stop(n->disk, is_machine);
@@ -227,7 +227,7 @@ sim_node_kill(struct sim *s, struct sim_node *n, bool is_machine)
 }
 
 void
-sim_node_set_aside(struct sim *s, struct sim_node *n)
+sim_node_quarantine(struct sim *s, struct sim_node *n)
 {
     sim_log(s, "n%u data is set aside", n->id);
     sim_disk_wipe(n->disk, false);
@@ -259,7 +259,7 @@ sim_node_die(struct sim *s, struct sim_node *n)
     sim_node_kill(s, n, is_failing);
     s->machine_crashes += is_failing;
     if (is_worthless)
-        sim_node_set_aside(s, n);
+        sim_node_quarantine(s, n);
     sim_push(s, s->now_us + down_us,
              &(struct sim_event){.type = EVENT_RESTART,
                                  .target = n->id,
@@ -329,11 +329,11 @@ create_queue(struct sim *s, struct sim_node *n)
 }
 
 static void
-answer_passwords(struct sim_node *n)
+reply_passwords(struct sim_node *n)
 {
     struct broker *b = replica_broker(n->replica);
     struct verify v;
-    if (replica_is_handing_over(n->replica))
+    if (replica_is_transferring(n->replica))
         return;
     while (broker_take_verify(b, &v))
         broker_verified(b, v.conn, true);
@@ -342,10 +342,10 @@ answer_passwords(struct sim_node *n)
 static void
 let_out(struct sim *s, struct sim_node *n)
 {
-    struct mail_chain chain = {0};
-    replica_take_parcels(n->replica, sim_node_now_ms(s), &chain);
+    struct mail_list chain = {0};
+    replica_take_rpcs(n->replica, sim_node_now_ms(s), &chain);
     sim_conns_deliver(s, n, &chain);
-    n->is_told_gone = false;
+    n->is_reported_gone = false;
     unresponsive_check_ready(s, n);
     if (replica_accepts_clients(n->replica))
         n->welcomed_us = s->now_us;
@@ -356,10 +356,10 @@ static void
 take_requests(struct sim *s, struct sim_node *n)
 {
     struct list_node *node;
-    while (replica_takes_requests(n->replica) && !n->is_dying &&
-           (node = list_pop_front(&n->parcels)) != NULL)
-        replica_handle(n->replica, CONTAINER_OF(node, struct parcel, in_queue));
-    answer_passwords(n);
+    while (replica_accepts_requests(n->replica) && !n->is_dying &&
+           (node = list_pop_front(&n->rpcs)) != NULL)
+        replica_handle(n->replica, CONTAINER_OF(node, struct rpc_msg, in_queue));
+    reply_passwords(n);
     (void)s;
 }
 
@@ -369,7 +369,7 @@ watch(struct sim *s, struct sim_node *n)
 {
     struct rlog_status log;
     rlog_get_status(replica_rlog(n->replica), &log);
-    if (!log.is_gated && (n->is_crashed || n->is_blank || n->is_joining)) {
+    if (!log.is_recovering && (n->is_crashed || n->is_blank || n->is_joining)) {
         sim_log(s, "n%u has recovered", n->id);
         n->is_crashed = n->is_blank = n->is_joining = false;
         s->counts.gates++;
@@ -407,7 +407,7 @@ turn(struct sim *s, struct sim_node *n)
     sim_check_clock(s, n);
     create_queue(s, n);
     take_requests(s, n);
-    replica_end_turn(n->replica, sim_node_now_ms(s));
+    replica_end_iteration(n->replica, sim_node_now_ms(s));
     if (n->is_dying)
         return;
     let_out(s, n);
@@ -446,10 +446,10 @@ take_link(struct sim *s, struct sim_node *n, uint64_t number)
 static void
 take_request(struct sim *s, struct sim_node *n, struct sim_event *e)
 {
-    struct parcel *parcel = e->object;
-    if (!sim_conns_admit(s, n, parcel))
+    struct rpc_msg *rpc = e->object;
+    if (!sim_conns_admit(s, n, rpc))
         return;
-    list_push_back(&n->parcels, &parcel->in_queue);
+    list_push_back(&n->rpcs, &rpc->in_queue);
     e->object = NULL;
 }
 

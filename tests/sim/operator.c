@@ -16,13 +16,13 @@
 #define WISHES_MAX 8
 #define VOTERS_MIN 3
 
-struct wish {
+struct target {
     uint32_t node;
     bool is_removal;
 };
 
 struct sim_operator {
-    struct wish wishes[WISHES_MAX]; /* the first is under way */
+    struct target wishes[WISHES_MAX]; /* the first is under way */
     uint32_t count;
     uint64_t leave_us[SIM_NODES_MAX + 1]; /* removed: when its process ends, 0 = not */
 };
@@ -66,11 +66,11 @@ members_then(const struct sim *s)
 }
 
 static bool
-wish(struct sim_operator *o, uint32_t node, bool is_removal)
+target(struct sim_operator *o, uint32_t node, bool is_removal)
 {
     if (o->count == WISHES_MAX)
         return false;
-    o->wishes[o->count++] = (struct wish){.node = node, .is_removal = is_removal};
+    o->wishes[o->count++] = (struct target){.node = node, .is_removal = is_removal};
     return true;
 }
 
@@ -85,12 +85,12 @@ sim_operator_ask(struct sim *s, enum fault_kind kind, const struct sim_node *n)
         return false;
     if (kind != FAULT_SHRINK) {
         uint32_t spare = find_spare(s);
-        if (spare == 0 || !wish(o, spare, false))
+        if (spare == 0 || !target(o, spare, false))
             return false;
     } else if (members_then(s) <= VOTERS_MIN) {
         return false;
     }
-    return !is_removal || wish(o, n->id, true);
+    return !is_removal || target(o, n->id, true);
 }
 
 bool
@@ -183,7 +183,7 @@ bring_up(struct sim *s, struct sim_node *n)
 static void
 finish(struct sim *s)
 {
-    const struct wish *w = &s->operator->wishes[0];
+    const struct target *w = &s->operator->wishes[0];
     if (w->is_removal) {
         s->nodes[w->node].is_member = false;
         s->operator->leave_us[w->node] =
@@ -193,16 +193,16 @@ finish(struct sim *s)
 }
 
 static void
-go_on(struct sim *s)
+advance(struct sim *s)
 {
     struct sim_node *leader = sim_leader(s);
-    const struct wish *w = &s->operator->wishes[0];
+    const struct target *w = &s->operator->wishes[0];
     struct rlog_status log;
     struct rlog_members now;
     struct rlog_members next;
     char address[32];
-    struct rlog_change change = {.wish =
-                                     w->is_removal ? RLOG_WISH_GONE : RLOG_WISH_VOTER,
+    struct rlog_change change = {.target = w->is_removal ? RLOG_TARGET_REMOVED
+                                                         : RLOG_TARGET_VOTER,
                                  .id = w->node,
                                  .address = w->is_removal ? NULL : address};
     if (!w->is_removal && !s->nodes[w->node].is_member) {
@@ -239,7 +239,7 @@ sim_operator_event(struct sim *s)
     else if (s->is_healed)
         s->operator->count = 0;
     if (o->count > 0)
-        go_on(s);
+        advance(s);
     sim_push(s, s->now_us + sim_range(s, 20000, 120000),
              &(struct sim_event){.type = EVENT_OPERATOR});
 }

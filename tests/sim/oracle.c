@@ -163,9 +163,9 @@ check_result(const struct oracle *o,
 /* The begin of an AppendEntries (raft/wire.c): decoding all of it costs more than the
  * rest of the simulator. */
 static uint64_t
-term_of_append(struct slice head)
+term_of_append(struct slice header)
 {
-    struct reader r = reader_of(head);
+    struct reader r = reader_of(header);
     (void)read_u64(&r);
     return read_u64(&r);
 }
@@ -183,17 +183,17 @@ check_small(struct oracle *o,
     struct rlog_snapshot_meta meta;
     uint64_t number;
     if (frame->kind == RLOG_FRAME_VOTE) {
-        if (rlog_wire_get_vote(frame->head, &vote) == ST_OK && !vote.pre_vote)
+        if (rlog_wire_get_vote(frame->header, &vote) == ST_OK && !vote.pre_vote)
             check_term(s, n, vote.term, "a request for votes");
     } else if (frame->kind == RLOG_FRAME_VOTE_RESULT) {
-        if (rlog_wire_get_vote_result(frame->head, &vote_result) == ST_OK)
+        if (rlog_wire_get_vote_result(frame->header, &vote_result) == ST_OK)
             check_vote(o, s, n, to, &vote_result);
     } else if (frame->kind == RLOG_FRAME_APPEND_RESULT) {
-        if (rlog_wire_get_append_result(frame->head, &result, &number, &(uint8_t){0}) ==
-            ST_OK)
+        if (rlog_wire_get_append_result(frame->header, &result, &number,
+                                        &(uint8_t){0}) == ST_OK)
             check_result(o, s, n, to, &result);
     } else if (frame->kind == RLOG_FRAME_SNAPSHOT_OFFER) {
-        if (rlog_wire_get_offer(frame->head, &number, &meta) == ST_OK)
+        if (rlog_wire_get_offer(frame->header, &number, &meta) == ST_OK)
             check_leads(o, s, n, number);
     }
 }
@@ -204,9 +204,9 @@ kind_name(uint8_t kind)
     static const char *const names[] = {
         "?",           "append",   "append-result", "vote",  "vote-result",
         "timeout-now", "position", "offer",         "chunk", "snapshot-ack"};
-    if (kind == TIMEKEEPER_FRAME)
+    if (kind == CLUSTER_CLOCK_FRAME)
         return "time";
-    if (kind == GATEWAY_FRAME || kind == GATEWAY_LOAN_FRAME)
+    if (kind == GATEWAY_FRAME || kind == GATEWAY_BODY_REF_FRAME)
         return kind == GATEWAY_FRAME ? "gateway" : "loan";
     return kind < sizeof names / sizeof names[0] ? names[kind] : names[0];
 }
@@ -218,38 +218,39 @@ log_small(struct sim *s, const struct rlog_frame *frame)
     struct raft_request_vote v;
     struct raft_request_vote_result a;
     struct rlog_position p;
-    if (frame->kind == RLOG_FRAME_VOTE && rlog_wire_get_vote(frame->head, &v) == ST_OK)
+    if (frame->kind == RLOG_FRAME_VOTE &&
+        rlog_wire_get_vote(frame->header, &v) == ST_OK)
         sim_log(s, "  %svote: term %llu, log ends at %llu of term %llu",
                 v.pre_vote ? "pre-" : "", (unsigned long long)v.term,
                 (unsigned long long)v.last_log_index,
                 (unsigned long long)v.last_log_term);
     else if (frame->kind == RLOG_FRAME_VOTE_RESULT &&
-             rlog_wire_get_vote_result(frame->head, &a) == ST_OK)
+             rlog_wire_get_vote_result(frame->header, &a) == ST_OK)
         sim_log(s, "  %s, term %llu", a.vote_granted ? "granted" : "refused",
                 (unsigned long long)a.term);
     else if (frame->kind == RLOG_FRAME_POSITION &&
-             rlog_wire_get_position(frame->head, &p) == ST_OK)
+             rlog_wire_get_position(frame->header, &p) == ST_OK)
         sim_log(s, "  log ends at %llu of term %llu%s",
                 (unsigned long long)p.last_index, (unsigned long long)p.last_term,
-                p.is_gated ? ", gated" : "");
-    else if (frame->kind == TIMEKEEPER_FRAME)
+                p.is_recovering ? ", gated" : "");
+    else if (frame->kind == CLUSTER_CLOCK_FRAME)
         sim_log(s, "  cluster time %llu of term %llu%s",
-                (unsigned long long)get_u64(frame->head.data + 16),
-                (unsigned long long)get_u64(frame->head.data + 24),
-                frame->head.data[1] != 0 ? ", leads" : "");
+                (unsigned long long)get_u64(frame->header.data + 16),
+                (unsigned long long)get_u64(frame->header.data + 24),
+                frame->header.data[1] != 0 ? ", leads" : "");
 }
 
 /* The head of the frame that has holes (gateway/body_ref.h), which is never in one. */
 static struct rlog_frame
-without_loans(struct slice head)
+without_body_refs(struct slice header)
 {
-    struct reader r = reader_of(head);
+    struct reader r = reader_of(header);
     (void)read_varint(&r);
     uint8_t kind = (uint8_t)read_varint(&r);
     (void)read_varint(&r);
     for (uint64_t i = 5 * read_varint(&r); i > 0; i--)
         (void)read_varint(&r);
-    return (struct rlog_frame){.kind = kind, .head = read_slice(&r, reader_left(&r))};
+    return (struct rlog_frame){.kind = kind, .header = read_slice(&r, reader_left(&r))};
 }
 
 void
@@ -261,21 +262,21 @@ oracle_sent(struct oracle *o,
 {
     if (s->options.detail == DETAIL_FRAMES) {
         sim_log(s, "n%u -> n%llu: %s, %zu bytes, %u entries", n->id,
-                (unsigned long long)to, kind_name(frame->kind), frame->head.size,
+                (unsigned long long)to, kind_name(frame->kind), frame->header.size,
                 frame->count);
         log_small(s, frame);
     }
-    struct rlog_frame whole;
-    if (frame->kind == GATEWAY_LOAN_FRAME) {
-        whole = without_loans(frame->head);
-        frame = &whole;
-        s->counts.loans++;
+    struct rlog_frame complete;
+    if (frame->kind == GATEWAY_BODY_REF_FRAME) {
+        complete = without_body_refs(frame->header);
+        frame = &complete;
+        s->counts.body_refs++;
     }
     if (frame->kind != RLOG_FRAME_APPEND) {
         check_small(o, s, n, to, frame);
         return;
     }
-    uint64_t term = term_of_append(frame->head);
+    uint64_t term = term_of_append(frame->header);
     check_leads(o, s, n, term);
     check_term(s, n, term, "entries");
 }

@@ -22,9 +22,9 @@ draw(struct maker *k)
 }
 
 static uint64_t
-range(struct maker *k, uint64_t least, uint64_t most)
+range(struct maker *k, uint64_t min, uint64_t max)
 {
-    return least + draw(k) % (most - least + 1);
+    return min + draw(k) % (max - min + 1);
 }
 
 static bool
@@ -60,8 +60,8 @@ a_follower(struct maker *k)
 static struct who
 a_node(struct maker *k)
 {
-    uint64_t most = k->options->nodes + (k->options->has_members ? 2 : 0);
-    return node(range(k, 1, most > 5 ? 5 : most));
+    uint64_t max = k->options->nodes + (k->options->has_members ? 2 : 0);
+    return node(range(k, 1, max > 5 ? 5 : max));
 }
 
 static struct who
@@ -155,9 +155,9 @@ kill_some(struct maker *k)
 static void
 cut_some(struct maker *k)
 {
-    uint64_t most = k->options->nodes + (k->options->has_members ? 1 : 0);
-    for (uint64_t i = 1; i <= most; i++)
-        for (uint64_t j = 1; j <= most; j++)
+    uint64_t max = k->options->nodes + (k->options->has_members ? 1 : 0);
+    for (uint64_t i = 1; i <= max; i++)
+        for (uint64_t j = 1; j <= max; j++)
             if (i != j && chance(k, 250))
                 put(k, 0, FAULT_CUT, node(i), cut_ms(k))->peer = node(j);
 }
@@ -176,8 +176,8 @@ enum length { LENGTH_NONE, LENGTH_DOWN, LENGTH_PAUSE, LENGTH_CUT, LENGTH_RANGE }
 struct shape {
     bool has_who;
     enum length length;
-    uint32_t least_ms, most_ms; /* LENGTH_RANGE */
-    uint32_t least, most;       /* value */
+    uint32_t min_ms, max_ms; /* LENGTH_RANGE */
+    uint32_t min, max;       /* value */
 };
 
 static const struct shape shapes[FAULT_KIND_COUNT] = {
@@ -221,7 +221,7 @@ a_length(struct maker *k, const struct shape *shape)
     case LENGTH_CUT:
         return cut_ms(k);
     case LENGTH_RANGE:
-        return range(k, shape->least_ms, shape->most_ms);
+        return range(k, shape->min_ms, shape->max_ms);
     }
     return 0;
 }
@@ -236,8 +236,8 @@ put_single(struct maker *k, enum fault_kind kind)
     }
     struct who who = shape->has_who ? anybody(k) : nobody;
     struct fault *f = put(k, 0, kind, who, a_length(k, shape));
-    if (shape->most > 0)
-        f->value = (int64_t)range(k, shape->least, shape->most);
+    if (shape->max > 0)
+        f->value = (int64_t)range(k, shape->min, shape->max);
     if (kind == FAULT_CUT)
         f->peer = a_node(k);
     if (kind == FAULT_JUMP)

@@ -93,7 +93,7 @@ run_command(const struct run_settings *t, const struct sim_options *o)
 }
 
 void
-run_why(const struct run_outcome *outcome, char *out, size_t size)
+run_reason(const struct run_outcome *outcome, char *out, size_t size)
 {
     const char *found = strstr(outcome->text, "VIOLATION");
     const char *claim = strstr(outcome->text, "Assertion");
@@ -158,8 +158,8 @@ finish(struct job *job)
     while (waitpid(job->pid, &o->status, 0) < 0 && errno == EINTR)
         ;
     job->pid = 0;
-    o->is_good = o->status == 0 && job->size >= sizeof o->result;
-    if (o->is_good)
+    o->is_valid = o->status == 0 && job->size >= sizeof o->result;
+    if (o->is_valid)
         memcpy(&o->result, o->text + job->size - sizeof o->result, sizeof o->result);
     o->text[job->size] = '\0';
 }
@@ -168,9 +168,9 @@ finish(struct job *job)
 static bool
 take_output(struct job *job)
 {
-    char piece[4096];
+    char chunk[4096];
     char *text = job->outcome.text;
-    ssize_t size = read(job->fd, piece, sizeof piece);
+    ssize_t size = read(job->fd, chunk, sizeof chunk);
     if (size <= 0) {
         finish(job);
         return true;
@@ -181,7 +181,7 @@ take_output(struct job *job)
         memmove(text, text + job->size - keep, keep);
         job->size = keep;
     }
-    memcpy(text + job->size, piece, count);
+    memcpy(text + job->size, chunk, count);
     job->size += count;
     return false;
 }
@@ -209,11 +209,11 @@ add_counts(struct sim_counts *total, const struct sim_counts *one)
 }
 
 static void
-print_failure(const struct run_settings *t, const struct job *job, const char *why)
+print_failure(const struct run_settings *t, const struct job *job, const char *reason)
 {
     struct sim_options options;
     run_options(t, job->number, &options);
-    (void)printf("FAIL seed %llu: %s\n", (unsigned long long)job->number, why);
+    (void)printf("FAIL seed %llu: %s\n", (unsigned long long)job->number, reason);
     (void)printf("rerun: ");
     run_command(t, &options);
     if (t->wants_shrink && !job->is_again)
@@ -262,12 +262,12 @@ account(struct pool *pool, struct job *job)
     const struct run_settings *t = pool->settings;
     struct run_total *total = pool->total;
     struct run_outcome *o = &job->outcome;
-    char why[sizeof total->first_why];
-    if (o->is_good && job->is_again && o->result.trace == job->trace) {
+    char reason[sizeof total->first_reason];
+    if (o->is_valid && job->is_again && o->result.trace == job->trace) {
         total->repeated++;
         return;
     }
-    if (o->is_good && !job->is_again) {
+    if (o->is_valid && !job->is_again) {
         add_counts(&total->counts, &o->result.counts);
         total->passed++;
         if ((job->number - t->from) % REPEAT_EVERY == 0 && t->options.mutant == NULL) {
@@ -276,15 +276,15 @@ account(struct pool *pool, struct job *job)
         }
         return;
     }
-    run_why(o, why, sizeof why);
+    run_reason(o, reason, sizeof reason);
     if (job->is_again)
-        (void)snprintf(why, sizeof why, "the same seed has another trace");
+        (void)snprintf(reason, sizeof reason, "the same seed has another trace");
     if (total->failed++ == 0) {
         total->first_failed = job->number;
-        memcpy(total->first_why, why, sizeof why);
+        memcpy(total->first_reason, reason, sizeof reason);
     }
     if (t->options.mutant == NULL)
-        print_failure(t, job, why);
+        print_failure(t, job, reason);
 }
 
 static uint64_t

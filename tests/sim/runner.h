@@ -23,7 +23,7 @@ struct run_settings {
 };
 
 struct run_outcome {
-    bool is_good;
+    bool is_valid;
     int status;                /* of the process, as by waitpid() */
     struct sim_result result;  /* when good */
     char text[RUN_TEXT_BYTES]; /* else the last that it said */
@@ -38,7 +38,7 @@ void run_plan(const struct sim_options *options, struct plan *ret_plan);
 /* Runs it in a process of its own, to the end. */
 void run_one(const struct sim_options *options, struct run_outcome *ret_outcome);
 /* In words: why it was not good. */
-void run_why(const struct run_outcome *outcome, char *out, size_t size);
+void run_reason(const struct run_outcome *outcome, char *out, size_t size);
 /* The command that runs it again. plan: printed when it is not the seed's own. */
 void run_command(const struct run_settings *t, const struct sim_options *options);
 
@@ -47,7 +47,7 @@ struct run_total {
     uint64_t failed;
     uint64_t repeated;     /* runs done twice, with the same trace */
     uint64_t first_failed; /* which seed, or world of a plan */
-    char first_why[200];
+    char first_reason[200];
     struct sim_counts counts;
 };
 /* All of the range; with a mutant only until one fails. Prints what fails. */

@@ -28,10 +28,10 @@ struct shrinker {
 static void
 kind_of(const struct run_outcome *outcome, char *out, size_t size)
 {
-    char why[200];
-    run_why(outcome, why, sizeof why);
-    const char *from = strstr(why, " ms: ");
-    from = from == NULL ? why : from + 5;
+    char reason[200];
+    run_reason(outcome, reason, sizeof reason);
+    const char *from = strstr(reason, " ms: ");
+    from = from == NULL ? reason : from + 5;
     (void)snprintf(out, size, "%.*s", (int)strcspn(from, ":0123456789"), from);
 }
 
@@ -45,7 +45,7 @@ fails(struct shrinker *k)
         options.world = k->options.world + (uint64_t)i * 1000003;
         k->runs++;
         run_one(&options, &k->outcome);
-        if (k->outcome.is_good)
+        if (k->outcome.is_valid)
             continue;
         kind_of(&k->outcome, kind, sizeof kind);
         if (strcmp(kind, k->kind) != 0)
@@ -162,7 +162,7 @@ shrink(const struct run_settings *t, const struct sim_options *options)
     k->options = *options;
     run_plan(options, &k->plan);
     run_one(options, &k->outcome);
-    if (k->outcome.is_good) {
+    if (k->outcome.is_valid) {
         (void)printf("it passes: there is nothing to shrink\n");
     } else {
         kind_of(&k->outcome, k->kind, sizeof k->kind);

@@ -64,7 +64,7 @@ enum sim_event_type {
     EVENT_SNAPSHOT, /* a node's disk, about snapshots */
     EVENT_LINK,     /* a link comes up or goes down */
     EVENT_REQUEST,  /* a parcel reaches a node */
-    EVENT_PARCEL,   /* a parcel reaches a client */
+    EVENT_RPC,      /* a parcel reaches a client */
     EVENT_HANGUP,   /* a client learns that its connection is gone */
     EVENT_CLIENT,   /* a client's own time */
     EVENT_FAULT,    /* number: of the plan; target and incarnation: of a trigger */
@@ -108,13 +108,13 @@ struct sim_counts {
     uint64_t triggered;                /* of these, by a trigger */
     uint64_t passed_over;              /* not possible or not allowed then */
     uint64_t virtual_ms, entries, events;
-    uint64_t elections, reigns, freezes, snapshots, snapshots_refused, installs;
+    uint64_t elections, epochs, freezes, snapshots, snapshots_refused, installs;
     uint64_t gates, torn, fatals, rejoins, members;
     uint64_t published[3], no_room;
     uint64_t settled, delivered, resumed, resumes_refused, reads, admin, redriven;
     uint64_t copies, copies_delivered;
     uint64_t calls, leased, repeated, moved, linked, of_topics, replayed;
-    uint64_t attached, recovered, asked_again, closed, twins, loans, parts;
+    uint64_t attached, recovered, asked_again, closed, twins, body_refs, parts;
 };
 
 struct sim_archive;  /* archive.c */
@@ -125,7 +125,7 @@ struct sim_nemesis;  /* nemesis.c */
 struct sim_operator; /* operator.c */
 
 /* One leadership, from when it serves. */
-struct sim_reign {
+struct sim_epoch {
     uint64_t began_us;
     uint64_t ended_us; /* 0: it goes on */
     uint64_t term;
@@ -155,27 +155,28 @@ struct sim_node {
     int64_t max_skew_ms;    /* the largest that it has had */
     uint64_t members_index; /* the last that it is known to have applied */
     uint64_t seen_applied;  /* oracle.c */
-    uint64_t reign;         /* number of its present leadership, 0 = none */
+    uint64_t epoch;         /* number of its present leadership, 0 = none */
     uint64_t turn_number;   /* of the TURN event that counts */
     uint64_t turn_at_us;    /* when that one is due */
     struct sim_disk *disk;
     struct sim_archive *archive;
     struct replica *replica;
-    struct list parcels; /* requests that have arrived (struct parcel.in_queue) */
-    bool is_linked[SIM_NODES_MAX + 1];        /* our sending link to that node is up */
-    uint64_t link_told_us[SIM_NODES_MAX + 1]; /* when the newest change of it is seen */
-    bool sees[SIM_NODES_MAX + 1];             /* it was told so */
+    struct list rpcs; /* requests that have arrived (struct rpc_msg.in_queue) */
+    bool is_linked[SIM_NODES_MAX + 1]; /* our sending link to that node is up */
+    uint64_t
+        link_reported_us[SIM_NODES_MAX + 1]; /* when the newest change of it is seen */
+    bool sees[SIM_NODES_MAX + 1];            /* it was told so */
     uint64_t turns;
     uint64_t last_turn_us;
     /* Its gateway (checker_stay.c): */
     struct gateway *gateway;
     uint64_t epoch_floor_ms; /* of the EPOCH that it follows */
     uint64_t epoch_leader;
-    uint64_t welcomed_us; /* when it last took clients */
-    bool is_recovering;   /* what leaves now may be from the log */
-    bool is_blind;        /* it has installed a snapshot since that EPOCH */
-    bool was_given_up;    /* by any leader, ever */
-    bool is_told_gone;    /* of that, since its last turn */
+    uint64_t welcomed_us;  /* when it last took clients */
+    bool is_recovering;    /* what leaves now may be from the log */
+    bool is_blind;         /* it has installed a snapshot since that EPOCH */
+    bool was_given_up;     /* by any leader, ever */
+    bool is_reported_gone; /* of that, since its last turn */
 };
 
 /* The state of checker_clock.c. An offset is a clock's time minus the true time. */
@@ -183,8 +184,8 @@ struct sim_clock_check {
     int64_t min_skew_ms;   /* the smallest offset that any wall clock has had */
     int64_t max_offset_ms; /* the largest that a majority of the clocks has justified */
     uint64_t stable_us;    /* since when the leader and the voters are undisturbed */
-    uint64_t stable_reign; /* that leader's epoch */
-    uint64_t stable_members;  /* and its rlog_members_stamp() */
+    uint64_t stable_epoch; /* that leader's epoch */
+    uint64_t stable_members;  /* and its rlog_members_generation() */
     int64_t stable_offset_ms; /* the offset of cluster time at stable_us */
 };
 
@@ -222,9 +223,9 @@ struct sim {
     struct sim_conn **conns; /* by number, from 1 */
     uint64_t conn_count;
     uint64_t conn_capacity;
-    struct sim_reign *reigns; /* by number, from 1 */
-    uint64_t reign_count;
-    uint64_t reign_capacity;
+    struct sim_epoch *epochs; /* by number, from 1 */
+    uint64_t epoch_count;
+    uint64_t epoch_capacity;
     struct list unsaid;              /* checker_words.c */
     uint64_t rotated_us[ROLE_COUNT]; /* when that login was last changed, or 0 */
     struct checker *checker;
@@ -238,7 +239,7 @@ struct sim {
 
 /* world.c */
 uint64_t sim_random(struct sim *s);
-uint64_t sim_range(struct sim *s, uint64_t least, uint64_t most);
+uint64_t sim_range(struct sim *s, uint64_t min, uint64_t max);
 bool sim_chance(struct sim *s, uint32_t permille);
 void sim_push(struct sim *s, uint64_t at_us, const struct sim_event *event);
 /* A line of the trace: of a node, or (sim_say) of a client. */
@@ -326,9 +327,9 @@ void sim_node_event(struct sim *s, struct sim_node *n, struct sim_event *event);
 /* Its disk or log gave up: kills it and starts it again later. */
 void sim_node_die(struct sim *s, struct sim_node *n);
 /* Its data is set aside: blank, and gated until it has caught up. */
-void sim_node_set_aside(struct sim *s, struct sim_node *n);
+void sim_node_quarantine(struct sim *s, struct sim_node *n);
 /* When it ended or the next began, whichever was first; there is a next. */
-uint64_t sim_reign_over_us(const struct sim *s, uint64_t reign);
+uint64_t sim_epoch_over_us(const struct sim *s, uint64_t epoch);
 struct sim_node *sim_leader(struct sim *s);  /* one that serves, or NULL */
 struct queue *sim_queue(struct sim_node *n); /* the queue in its state, or NULL */
 
@@ -343,9 +344,9 @@ void sim_conns_hang_up(struct sim *s, const struct sim_node *n);
 /* Nothing passes on one of them any more; its ends learn it later. */
 void sim_conns_cut_one(struct sim *s);
 /* Parcels leave a node; takes them. */
-void sim_conns_deliver(struct sim *s, struct sim_node *n, struct mail_chain *chain);
+void sim_conns_deliver(struct sim *s, struct sim_node *n, struct mail_list *chain);
 /* A parcel arrives at a node: whether its connection is still there. */
-bool sim_conns_admit(struct sim *s, const struct sim_node *n, const struct parcel *p);
+bool sim_conns_admit(struct sim *s, const struct sim_node *n, const struct rpc_msg *p);
 void sim_conns_free(struct sim *s);
 
 /* nemesis.c */

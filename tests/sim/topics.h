@@ -34,7 +34,7 @@ struct topic_client {
     enum news_role role;
     uint64_t conn; /* on which it waits for an answer, or 0 */
     uint64_t asked_us;
-    struct call_handle handle;
+    struct api_receipt_handle handle;
     struct news_stream *held; /* the handle is of its last one; or NULL */
 };
 
@@ -56,12 +56,13 @@ const char *news_name(enum news_role role);
 const struct queue *news_queue(const struct state *state,
                                enum news_role role); /* or NULL */
 void topics_wake(struct sim *s, struct sim_client *c);
-void topics_got(struct sim *s, struct sim_client *c, const struct call *call);
+void
+topics_got(struct sim *s, struct sim_client *c, const struct api_request *api_request);
 
 /* checker_topics.c */
 /* A consumer has received it. Gives its stream. */
 struct news_stream *
-topics_seen(struct sim *s, enum news_role role, const struct call_message *m);
+topics_seen(struct sim *s, enum news_role role, const struct api_message *m);
 /* The leader is about to give it out. */
 void topics_giving(struct sim *s, const struct message *m);
 void topics_look(struct sim *s, const struct state *state);

@@ -11,21 +11,21 @@
 /* checker_words.c */
 
 /* A parcel is about to reach a broker: a request, a call, a signal or an attach. */
-void words_asked(struct sim *s, const struct broker *b, const struct parcel *parcel);
+void words_asked(struct sim *s, const struct broker *b, const struct rpc_msg *rpc);
 /* An answer is decided, or a delivery that takes its message. */
-void words_decided(struct sim *s, const struct broker *b, struct parcel *parcel);
-void words_let_out(struct sim *s, const struct broker *b, const struct mail_chain *out);
+void words_decided(struct sim *s, const struct broker *b, struct rpc_msg *rpc);
+void words_let_out(struct sim *s, const struct broker *b, const struct mail_list *out);
 /* An entry is applied for the first time. */
 void words_logged(struct sim *s, const struct rlog_entry *entry);
 /* That node is about to follow that EPOCH: what the log has from before it is a fact. */
 void words_judge_logged(struct sim *s, struct sim_node *n, uint64_t floor_ms);
 /* A parcel leaves the node of a client that listens. */
-void words_passed(struct sim *s, struct sim_conn *c, struct parcel *parcel);
+void words_passed(struct sim *s, struct sim_conn *c, struct rpc_msg *rpc);
 /* Its node has followed another EPOCH: what has not passed by now never will. */
-void words_end_reign(struct sim *s, struct sim_conn *c);
+void words_end_epoch(struct sim *s, struct sim_conn *c);
 void words_forget(struct sim_conn *c);
 /* The messages of this reply are about to be released, so the client may get an empty reply. */
-void words_revoked(struct sim *s, const struct parcel *reply);
+void words_revoked(struct sim *s, const struct rpc_msg *reply);
 
 /* checker_unresponsive.c */
 
@@ -48,7 +48,7 @@ stay_event(struct sim *s, struct sim_node *n, const char *event, const char *fie
 void stay_closed_by_leader(struct sim *s, const struct sim_conn *c);
 void stay_closed_by_node(struct sim *s, const struct sim_conn *c);
 /* A word has passed, or (that message's delivery) is lost with its reign. */
-void stay_passed(struct sim *s, struct sim_conn *c, const struct parcel *parcel);
+void stay_passed(struct sim *s, struct sim_conn *c, const struct rpc_msg *rpc);
 void stay_lost(struct sim *s, struct sim_conn *c, const struct uuid *id);
 /* The reply to a request that was sent then is let out. */
 void stay_check_owed(struct sim *s, const struct sim_conn *c, uint64_t sent_us);

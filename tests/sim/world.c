@@ -23,9 +23,9 @@ sim_random(struct sim *s)
 }
 
 uint64_t
-sim_range(struct sim *s, uint64_t least, uint64_t most)
+sim_range(struct sim *s, uint64_t min, uint64_t max)
 {
-    return least + sim_random(s) % (most - least + 1);
+    return min + sim_random(s) % (max - min + 1);
 }
 
 bool
@@ -152,8 +152,8 @@ free_object(struct sim_event *e)
 {
     if (e->type == EVENT_FRAME && e->object != NULL)
         blob_put(((struct sim_frame *)e->object)->body);
-    if (e->type == EVENT_REQUEST || e->type == EVENT_PARCEL)
-        parcel_free(e->object);
+    if (e->type == EVENT_REQUEST || e->type == EVENT_RPC)
+        rpc_free(e->object);
     else
         mem_free(e->object);
     e->object = NULL;
@@ -195,7 +195,7 @@ dispatch(struct sim *s, struct sim_event *e)
             !wait_for_node(s, n, e))
             sim_node_event(s, n, e);
         break;
-    case EVENT_PARCEL:
+    case EVENT_RPC:
     case EVENT_HANGUP:
     case EVENT_CLIENT:
         sim_client_event(s, e);
@@ -241,7 +241,7 @@ open_world(struct sim *s)
         struct sim_node *n = &s->nodes[i];
         n->sim = s;
         n->id = i;
-        list_init(&n->parcels);
+        list_init(&n->rpcs);
         n->disk = sim_disk_new(s, i);
         n->is_member = i <= s->options.nodes;
         if (n->is_member)
@@ -274,7 +274,7 @@ close_world(struct sim *s)
     mem_free(s->linked);
     mem_free(s->news);
     checker_free(s->checker);
-    mem_free(s->reigns);
+    mem_free(s->epochs);
     mem_free(s->heap);
 }
 

@@ -143,13 +143,13 @@ on_verified(struct stage *stage, const struct words *words)
 static void
 on_publish(struct stage *stage, const struct words *words)
 {
-    struct request *r = world_request(PARCEL_PUBLISH, conn_of(words));
+    struct request *r = world_request(RPC_PUBLISH, conn_of(words));
     fill_publish(words, &r->publish);
     r->code = (uint16_t)number(words, "code", 0);
     uint64_t times = number(words, "times", 1);
     struct blob *body = r->publish.body;
     for (; times > 1; times--) {
-        struct request *one = world_request(PARCEL_PUBLISH, conn_of(words));
+        struct request *one = world_request(RPC_PUBLISH, conn_of(words));
         one->publish = r->publish;
         one->publish.body = blob_get(body);
         world_send(&stage->world, one);
@@ -160,7 +160,7 @@ on_publish(struct stage *stage, const struct words *words)
 static void
 on_settle(struct stage *stage, const struct words *words)
 {
-    struct request *r = world_request(PARCEL_SETTLE, conn_of(words));
+    struct request *r = world_request(RPC_SETTLE, conn_of(words));
     r->code = (uint16_t)number(words, "code", 0);
     r->settle.outcome =
         strcmp(word(words, 0), "ack") == 0 ? OUTCOME_ACK : OUTCOME_REJECT;
@@ -174,12 +174,12 @@ on_simple(struct stage *stage, const struct words *words)
     const char *kind = word(words, 0);
     struct request *r;
     if (strcmp(kind, "capacity") == 0) {
-        r = world_request(PARCEL_CAPACITY, conn_of(words));
+        r = world_request(RPC_CAPACITY, conn_of(words));
         r->capacity = (uint32_t)strtoul(word(words, 2), NULL, 10);
     } else if (strcmp(kind, "logout") == 0) {
-        r = world_request(PARCEL_LOGOUT, conn_of(words));
+        r = world_request(RPC_LOGOUT, conn_of(words));
     } else {
-        r = world_request(PARCEL_REFUSED, conn_of(words));
+        r = world_request(RPC_REFUSED, conn_of(words));
         r->ends = option(words, "ends") != NULL;
     }
     r->code = (uint16_t)number(words, "code", 0);
@@ -224,20 +224,20 @@ fill_bulk(const struct words *words, struct admin_fields *fields)
 {
     const char *place = option(words, "place");
     fields->bulk.is_one = option(words, "id") != NULL;
-    fields->bulk.place = BULK_DLQ;
+    fields->bulk.scope = BULK_DLQ;
     fields->bulk.is_dry = option(words, "dry") != NULL;
     fields->bulk.has_after = option(words, "after") != NULL && fields->has_id;
     fields->bulk.after = fields->id;
     fields->bulk.older_secs = (uint32_t)number(words, "older", 0);
     fields->bulk.reasons = (uint8_t)number(words, "reasons", 0);
     if (place != NULL && strcmp(place, "dlq") != 0)
-        fields->bulk.place = strcmp(place, "all") == 0 ? BULK_ALL : BULK_WAITING;
+        fields->bulk.scope = strcmp(place, "all") == 0 ? BULK_ALL : BULK_WAITING;
 }
 
 static void
 on_admin(struct stage *stage, const struct words *words)
 {
-    struct request *r = world_request(PARCEL_ADMIN, conn_of(words));
+    struct request *r = world_request(RPC_ADMIN, conn_of(words));
     struct admin_fields *fields = r->admin;
     r->code = (uint16_t)number(words, "code", 0);
     if (!find_command(word(words, 2), &fields->command))
@@ -266,14 +266,13 @@ on_signal(struct stage *stage, const struct words *words)
 {
     uint64_t conn = conn_of(words);
     bool is_close = strcmp(word(words, 0), "close") == 0;
-    struct signal *signal =
-        world_signal(is_close ? PARCEL_CLOSED : PARCEL_PROGRESS, conn);
+    struct signal *signal = world_signal(is_close ? RPC_CLOSED : RPC_PROGRESS, conn);
     const struct world_conn *sent = &stage->world.conns[conn % WORLD_CONNS];
     signal->frames_sent = number(words, "sent", is_close ? sent->frames : 0);
     signal->bytes_sent = number(words, "bytes", 0);
     if (option(words, "all") != NULL)
-        *signal = (struct signal){signal->parcel, sent->frames, sent->bytes};
-    broker_handle(stage->world.b, &signal->parcel);
+        *signal = (struct signal){signal->rpc, sent->frames, sent->bytes};
+    broker_handle(stage->world.b, &signal->rpc);
 }
 
 static void
@@ -351,13 +350,13 @@ on_world(struct stage *stage, const struct words *words)
     else if (strcmp(what, "hand-over") == 0)
         world_hand_over(w);
     else if (strcmp(what, "pass-on") == 0)
-        (void)broker_pass_on(w->b);
+        (void)broker_begin_transfer(w->b);
     else if (strcmp(what, "keep") == 0)
-        broker_keep(w->b);
+        broker_abort_transfer(w->b);
     else if (strcmp(what, "hold") == 0)
-        broker_hold(w->b, true);
+        broker_pause_output(w->b, true);
     else if (strcmp(what, "unhold") == 0)
-        broker_hold(w->b, false);
+        broker_pause_output(w->b, false);
     else
         broker_barrier(w->b);
 }
@@ -404,13 +403,13 @@ static const struct {
 };
 
 static void
-show_parcels(struct stage *stage)
+show_rpcs(struct stage *stage)
 {
-    struct mail_chain chain = {NULL, NULL};
-    struct parcel *parcel;
-    while ((parcel = world_parcel(&stage->world, &chain)) != NULL) {
-        show_parcel(&stage->show, parcel);
-        parcel_free(parcel);
+    struct mail_list chain = {NULL, NULL};
+    struct rpc_msg *rpc;
+    while ((rpc = world_rpc(&stage->world, &chain)) != NULL) {
+        show_rpc(&stage->show, rpc);
+        rpc_free(rpc);
     }
 }
 
@@ -429,7 +428,7 @@ stage_event(struct stage *stage, const char *line)
         return;
     }
     events[i].run(stage, &words);
-    show_parcels(stage);
+    show_rpcs(stage);
     const char *fault = world_check(&stage->world);
     if (fault != NULL)
         complain(stage, "check", fault);

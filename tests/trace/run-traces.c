@@ -15,7 +15,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#define LINE_MOST 1024
+#define LINE_MAX 1024
 
 struct totals {
     unsigned passed;
@@ -25,7 +25,7 @@ struct totals {
 
 /* One section as it stands and as it was played. */
 struct section {
-    char title[LINE_MOST];
+    char title[LINE_MAX];
     struct bytes expected;
     struct bytes given;
     struct stage *stage;
@@ -88,10 +88,10 @@ section_end(struct section *s, const char *file, struct totals *totals)
         return;
     bool is_same = slice_equal(slice_of(s->expected.data, s->expected.size),
                                slice_of(s->given.data, s->given.size));
-    bool is_good = !s->stage->is_broken && (is_same || totals->is_update);
-    totals->passed += is_good;
-    totals->failed += !is_good;
-    if (!is_good) {
+    bool is_valid = !s->stage->is_broken && (is_same || totals->is_update);
+    totals->passed += is_valid;
+    totals->failed += !is_valid;
+    if (!is_valid) {
         printf("FAIL %s: %s\n", file, s->title);
         print_difference(&s->expected, &s->given);
     }
@@ -146,7 +146,7 @@ static void
 play_file(const char *file, struct totals *totals)
 {
     FILE *f = fopen(file, "r");
-    char line[LINE_MOST];
+    char line[LINE_MAX];
     struct section section = {.stage = NULL};
     struct bytes text = {0};
     if (f == NULL) {
@@ -189,18 +189,18 @@ is_transcript(const struct dirent *entry)
 }
 
 static void
-play_folder(const char *folder, struct totals *totals)
+play_dir(const char *dir, struct totals *totals)
 {
     struct dirent **entries;
-    int count = scandir(folder, &entries, is_transcript, alphasort);
+    int count = scandir(dir, &entries, is_transcript, alphasort);
     if (count < 0) {
-        perror(folder);
+        perror(dir);
         totals->failed++;
         return;
     }
     for (int i = 0; i < count; i++) {
         struct bytes path = {0};
-        bytes_printf(&path, "%s/%s", folder, entries[i]->d_name);
+        bytes_printf(&path, "%s/%s", dir, entries[i]->d_name);
         bytes_put_u8(&path, 0);
         play_file((const char *)path.data, totals);
         bytes_fini(&path);
@@ -219,7 +219,7 @@ main(int argc, char **argv)
         if (strcmp(argv[i], "--update") == 0)
             totals.is_update = true;
         else if (stat(argv[i], &info) == 0 && S_ISDIR(info.st_mode))
-            play_folder(argv[i], &totals);
+            play_dir(argv[i], &totals);
         else
             play_file(argv[i], &totals);
     }

@@ -99,13 +99,13 @@ show_session(struct show *show, const struct record *record)
 }
 
 static void
-show_sweep(struct show *show, const struct record *record)
+show_bulk(struct show *show, const struct record *record)
 {
-    const struct record_sweep *sweep = &record->sweep;
+    const struct record_bulk *bulk = &record->bulk;
     bytes_printf(show->out, "%s count=%" PRIu32, record_type_name(record->type),
-                 sweep->count);
-    bytes_printf(show->out, " from=%s", name_of(&show->messages, &sweep->first));
-    bytes_printf(show->out, " to=%s", name_of(&show->messages, &sweep->last));
+                 bulk->count);
+    bytes_printf(show->out, " from=%s", name_of(&show->messages, &bulk->first));
+    bytes_printf(show->out, " to=%s", name_of(&show->messages, &bulk->last));
 }
 
 static void
@@ -136,7 +136,7 @@ show_record(struct show *show, const struct record *record)
     } else if (type == RECORD_HISTORY_TRIM) {
         bytes_printf(out, "history-trim before=%" PRIu64, record->before_day);
     } else if (type == RECORD_REDRIVE_SOME || type == RECORD_PURGE) {
-        show_sweep(show, record);
+        show_bulk(show, record);
     } else {
         bytes_put_text(out, record_type_name(type));
     }
@@ -184,11 +184,12 @@ show_history(struct bytes *out, const struct reply *reply, uint32_t columns)
 }
 
 static void
-show_story(struct bytes *out, const struct message_story *story)
+show_history_report(struct bytes *out, const struct history_report *history_report)
 {
-    bytes_printf(out, "%s deliveries=%" PRIu32, story->place, story->deliveries);
-    for (uint32_t i = 0; i < story->count; i++) {
-        const struct story_event *e = &story->events[i];
+    bytes_printf(out, "%s deliveries=%" PRIu32, history_report->state,
+                 history_report->deliveries);
+    for (uint32_t i = 0; i < history_report->count; i++) {
+        const struct history_report_event *e = &history_report->events[i];
         bytes_printf(out, " %s", e->name);
         if (e->reason[0] != '\0')
             bytes_printf(out, ":%s", e->reason);
@@ -230,7 +231,7 @@ show_success(struct show *show, const struct reply *reply)
         break;
     case REPLY_CONFIG:
         bytes_printf(out, "config memory-used=%" PRIu64,
-                     reply->config[SETTING_MANUAL_COUNT]);
+                     reply->config[SETTING_BASE_COUNT]);
         break;
     case REPLY_STATS:
         show_history(out, reply, STATS_COLUMNS);
@@ -244,8 +245,8 @@ show_success(struct show *show, const struct reply *reply)
         break;
     case REPLY_MEMBERS:
         break;
-    case REPLY_STORY:
-        show_story(out, reply->story);
+    case REPLY_MESSAGE_HISTORY:
+        show_history_report(out, reply->history_report);
         break;
     }
 }
@@ -254,7 +255,7 @@ static void
 show_reply(struct show *show, const struct request *r)
 {
     struct bytes *out = show->out;
-    bytes_printf(out, "> reply %" PRIu64 " ", r->parcel.conn);
+    bytes_printf(out, "> reply %" PRIu64 " ", r->rpc.conn);
     if (r->reply.code != 0)
         bytes_printf(out, "refused %u", r->reply.code);
     else
@@ -268,7 +269,7 @@ static void
 show_delivery(struct show *show, const struct delivery *d)
 {
     struct bytes *out = show->out;
-    bytes_printf(out, "> deliver %" PRIu64 " ", d->parcel.conn);
+    bytes_printf(out, "> deliver %" PRIu64 " ", d->rpc.conn);
     if (d->has_id)
         bytes_printf(out, "%s ", name_of(&show->messages, &d->id));
     bytes_put_text(out, "body=");
@@ -282,26 +283,26 @@ show_delivery(struct show *show, const struct delivery *d)
 }
 
 void
-show_parcel(struct show *show, const struct parcel *parcel)
+show_rpc(struct show *show, const struct rpc_msg *rpc)
 {
     struct bytes *out = show->out;
-    if (parcel->kind <= PARCEL_REFUSED) {
-        show_reply(show, (const struct request *)(const void *)parcel);
-    } else if (parcel->kind == PARCEL_DELIVERY) {
-        show_delivery(show, (const struct delivery *)(const void *)parcel);
-    } else if (parcel->kind == PARCEL_NOTICE) {
-        const struct notice *notice = (const struct notice *)(const void *)parcel;
-        bytes_printf(out, "> notice %" PRIu64 " %s %s\n", parcel->conn,
+    if (rpc->kind <= RPC_REFUSED) {
+        show_reply(show, (const struct request *)(const void *)rpc);
+    } else if (rpc->kind == RPC_DELIVERY) {
+        show_delivery(show, (const struct delivery *)(const void *)rpc);
+    } else if (rpc->kind == RPC_REVOCATION) {
+        const struct revocation *notice = (const struct revocation *)(const void *)rpc;
+        bytes_printf(out, "> notice %" PRIu64 " %s %s\n", rpc->conn,
                      notice->is_moved ? "moved" : "deleted",
                      name_of(&show->messages, &notice->id));
-    } else if (parcel->kind == PARCEL_PUSH) {
-        const struct push *push = (const struct push *)(const void *)parcel;
-        bytes_printf(out, "> push %" PRIu64 " ", parcel->conn);
+    } else if (rpc->kind == RPC_PUSH) {
+        const struct push *push = (const struct push *)(const void *)rpc;
+        bytes_printf(out, "> push %" PRIu64 " ", rpc->conn);
         put_columns(out, push->live, STATS_COLUMNS);
         bytes_put_text(out, "\n");
-    } else if (parcel->kind == PARCEL_PROBE) {
-        bytes_printf(out, "> probe %" PRIu64 "\n", parcel->conn);
+    } else if (rpc->kind == RPC_PROBE) {
+        bytes_printf(out, "> probe %" PRIu64 "\n", rpc->conn);
     } else {
-        bytes_printf(out, "> close %" PRIu64 "\n", parcel->conn);
+        bytes_printf(out, "> close %" PRIu64 "\n", rpc->conn);
     }
 }

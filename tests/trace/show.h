@@ -30,6 +30,6 @@ bool name_find(const struct names *names, const char *name, struct uuid *ret_id)
 
 /* "> entry written" or "synced", and a line for each record. */
 void show_entry(struct show *show, struct slice entry);
-void show_parcel(struct show *show, const struct parcel *parcel);
+void show_rpc(struct show *show, const struct rpc_msg *rpc);
 
 #endif

@@ -9,8 +9,8 @@ void __wrap__mark_point(const char *file, int line);
 void
 __wrap__mark_point(const char *file, int line)
 {
-    static atomic_uint told; /* each test has a process of its own */
-    unsigned count = atomic_fetch_add_explicit(&told, 1, memory_order_relaxed);
+    static atomic_uint reported; /* each test has a process of its own */
+    unsigned count = atomic_fetch_add_explicit(&reported, 1, memory_order_relaxed);
     if (count < 1000 || count % 1000 == 0)
         __real__mark_point(file, line);
 }

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 
 void
-folder_put(const char *root, const char *name, const char *format, ...)
+dir_put(const char *root, const char *name, const char *format, ...)
 {
     char path[256];
     (void)snprintf(path, sizeof path, "%s/%s", root, name);
@@ -37,7 +37,7 @@ remove_one(const char *path, const struct stat *stat, int flag, struct FTW *walk
 }
 
 void
-folder_remove(const char *root)
+dir_remove(const char *root)
 {
     (void)nftw(root, remove_one, 16, FTW_DEPTH | FTW_PHYS);
 }

@@ -5,9 +5,9 @@
 #include "base/status.h"
 
 /* A file below root, with all folders on the way. */
-void folder_put(const char *root, const char *name, const char *format, ...)
+void dir_put(const char *root, const char *name, const char *format, ...)
     PRINTF_LIKE(3, 4);
 /* With all that is in it. */
-void folder_remove(const char *root);
+void dir_remove(const char *root);
 
 #endif

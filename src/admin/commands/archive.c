@@ -53,7 +53,7 @@ put_node(struct bytes *text,
         bytes_put_text(text, "not heard from\n");
     } else {
         json_put_u64(w, "file_bytes", report->file_bytes);
-        json_put_u64(w, "capacity_bytes", report->room_bytes);
+        json_put_u64(w, "capacity_bytes", report->capacity_bytes);
         json_put_u64(w, "suspect", report->suspect);
         json_put_u64(w, "missing", report->missing);
         json_put_u64(w, "lost", report->lost);
@@ -61,7 +61,7 @@ put_node(struct bytes *text,
                      "%" PRIu64 " bytes, room for %" PRIu64
                      "; segments suspect: %" PRIu64 ", missing: %" PRIu64
                      ", lost: %" PRIu64 "\n",
-                     report->file_bytes, report->room_bytes, report->suspect,
+                     report->file_bytes, report->capacity_bytes, report->suspect,
                      report->missing, report->lost);
     }
     json_object_end(w);
@@ -145,8 +145,8 @@ status_cb(void *ctx, struct command *command, const struct archive_listing *list
 static void
 run_status(struct command *command)
 {
-    archive_task_begin(command, &(struct archive_scope){.topic = 0},
-                       &(struct archive_task_callbacks){.answer_cb = status_cb});
+    archive_scan_begin(command, &(struct archive_scope){.topic = 0},
+                       &(struct archive_scan_callbacks){.reply_cb = status_cb});
 }
 
 static void
@@ -177,7 +177,7 @@ drop(struct command *command,
                  is_dry ? "would drop" : "dropped", count, q->name, messages, until);
     if (!is_dry)
         broker_drop_segments(replica_broker(command->node->replica), q->number, count);
-    command_answer(command);
+    command_reply(command);
 }
 
 static void
@@ -187,7 +187,7 @@ run_drop(struct command *command)
     struct segment_name name;
     if (!command_read_args(command, COMMAND_DRY, &args))
         return;
-    if (args.word == NULL || !segment_name_parse(args.word, &name)) {
+    if (args.positional == NULL || !segment_name_parse(args.positional, &name)) {
         command_fail(
             command, EXIT_USAGE,
             "the name of a segment's file is wanted, as 'archive status' shows it");
@@ -199,7 +199,8 @@ run_drop(struct command *command)
                                           ? NULL
                                           : topic_segment_at(q->topic, name.position);
     if (s == NULL || s->start.position != name.position)
-        command_fail(command, EXIT_NOT_FOUND, "no topic has a segment %s", args.word);
+        command_fail(command, EXIT_NOT_FOUND, "no topic has a segment %s",
+                     args.positional);
     else
         drop(command, q, s, args.is_dry);
 }
@@ -213,10 +214,10 @@ const struct command_info COMMANDS_ARCHIVE[] = {
 
 /* Commands: the noun archive, as far as it reads this node's files: verify, and find. */
 
-#define SHA256_BYTES    32
-#define FAULTS_NAMED    4
-#define FIND_COUNT      100
-#define FIND_COUNT_MOST 5000
+#define SHA256_BYTES   32
+#define FAULTS_NAMED   4
+#define FIND_COUNT     100
+#define FIND_COUNT_MAX 5000
 
 /* An answer that grows, apart from the command, which a node that stops frees at once. */
 struct draft {
@@ -243,7 +244,7 @@ draft_fault(struct draft *d,
             enum segment_finding finding)
 {
     char file[SEGMENT_FILE_BYTES];
-    if (finding == FOUND_WHOLE || finding == FOUND_DROPPED)
+    if (finding == FOUND_INTACT || finding == FOUND_DROPPED)
         return false;
     segment_name_format(s->name, file);
     if (d->fault_count++ < FAULTS_NAMED)
@@ -254,7 +255,7 @@ draft_fault(struct draft *d,
 
 /* After the array's end. */
 static void
-draft_answer(struct draft *d, struct command *command)
+draft_reply(struct draft *d, struct command *command)
 {
     if (d->fault_count > 0) {
         command_fail(command, EXIT_FAILED,
@@ -339,17 +340,17 @@ verified_cb(void *ctx,
     struct verification *v = ctx;
     const struct queue *q = state_queue(replica_state(v->node->replica), s->name.topic);
     (void)draft_fault(&v->draft, s, finding);
-    if (is_last && finding == FOUND_WHOLE && q != NULL)
+    if (is_last && finding == FOUND_INTACT && q != NULL)
         put_hash(v, q, s->name.position + s->size_bytes);
-    if (is_last || finding != FOUND_WHOLE)
+    if (is_last || finding != FOUND_INTACT)
         begin_hash(v);
     return true;
 }
 
 static void
-answer_verify_cb(void *ctx,
-                 struct command *command,
-                 const struct archive_listing *listing)
+reply_verify_cb(void *ctx,
+                struct command *command,
+                const struct archive_listing *listing)
 {
     struct verification *v = ctx;
     (void)listing;
@@ -358,7 +359,7 @@ answer_verify_cb(void *ctx,
     bytes_printf(&v->draft.text,
                  "node %" PRIu64 ": %" PRIu64 " segments, all as the catalogue says",
                  v->node->config->node_id, v->segment_count);
-    draft_answer(&v->draft, command);
+    draft_reply(&v->draft, command);
 }
 
 static void
@@ -377,8 +378,8 @@ read_scope(struct command *command,
            struct archive_scope *ret_scope)
 {
     const struct queue *q = NULL;
-    if (args->word != NULL &&
-        (q = command_find(command, KIND_TOPIC, args->word)) == NULL)
+    if (args->positional != NULL &&
+        (q = command_find(command, KIND_TOPIC, args->positional)) == NULL)
         return false;
     ret_scope->topic = q == NULL ? 0 : q->number;
     if (!command_read_time(command, args->from, &ret_scope->from_ms) ||
@@ -403,9 +404,9 @@ run_verify(struct command *command)
     v->digest = EVP_MD_CTX_new();
     begin_hash(v);
     draft_begin(&v->draft, command, "topics");
-    archive_task_begin(command, &scope,
-                       &(struct archive_task_callbacks){
-                           hash_cb, verified_cb, answer_verify_cb, free_verify_cb, v});
+    archive_scan_begin(command, &scope,
+                       &(struct archive_scan_callbacks){
+                           hash_cb, verified_cb, reply_verify_cb, free_verify_cb, v});
 }
 
 /* --- find --- */
@@ -415,7 +416,7 @@ struct search {
     struct archive_scope scope;
     struct bytes key;
     bool has_key;
-    uint32_t most;
+    uint32_t max;
     uint32_t count;
     uint64_t after;   /* a sequence number: many messages have the same time */
     uint64_t next_ms; /* of the first one that is left out; 0: none is */
@@ -475,7 +476,7 @@ search_cb(void *ctx, struct slice bytes)
         uint64_t sequence = envelope_read(p.envelope).sequence;
         if (sequence <= s->after || !is_match(s, &p))
             continue;
-        if (s->count == s->most) {
+        if (s->count == s->max) {
             s->next_ms = p.fields.received_ms;
             return;
         }
@@ -497,9 +498,7 @@ searched_cb(void *ctx,
 }
 
 static void
-answer_find_cb(void *ctx,
-               struct command *command,
-               const struct archive_listing *listing)
+reply_find_cb(void *ctx, struct command *command, const struct archive_listing *listing)
 {
     struct search *s = ctx;
     char next[COMMAND_TIME_BYTES];
@@ -514,7 +513,7 @@ answer_find_cb(void *ctx,
         bytes_printf(&s->draft.text, "; there are more: --from %s --after %" PRIu64,
                      next, s->after);
     }
-    draft_answer(&s->draft, command);
+    draft_reply(&s->draft, command);
 }
 
 static void
@@ -538,9 +537,9 @@ run_find(struct command *command)
                            &args) ||
         !read_scope(command, &args, &scope))
         return;
-    if (args.word == NULL || args.count > FIND_COUNT_MOST) {
+    if (args.positional == NULL || args.count > FIND_COUNT_MAX) {
         command_fail(command, EXIT_USAGE,
-                     "a topic is wanted, and a --count of %d at most", FIND_COUNT_MOST);
+                     "a topic is wanted, and a --count of %d at most", FIND_COUNT_MAX);
         return;
     }
     if (args.after != NULL && !command_read_number(args.after, &after)) {
@@ -550,14 +549,14 @@ run_find(struct command *command)
     struct search *s = mem_calloc(1, sizeof *s);
     s->scope = scope;
     s->after = after;
-    s->most = args.count != 0 ? args.count : FIND_COUNT;
+    s->max = args.count != 0 ? args.count : FIND_COUNT;
     s->has_key = args.key != NULL;
     if (s->has_key)
         bytes_put_text(&s->key, args.key);
     draft_begin(&s->draft, command, "messages");
-    archive_task_begin(command, &scope,
-                       &(struct archive_task_callbacks){
-                           search_cb, searched_cb, answer_find_cb, free_find_cb, s});
+    archive_scan_begin(command, &scope,
+                       &(struct archive_scan_callbacks){
+                           search_cb, searched_cb, reply_find_cb, free_find_cb, s});
 }
 
 const struct command_info COMMANDS_SCAN[] = {

@@ -19,12 +19,12 @@ enum task_stage {
     TASK_READING,
 };
 
-struct archive_task {
-    struct archive_task *next;
+struct archive_scan {
+    struct archive_scan *next;
     struct node *node;
     struct command *command; /* NULL: the node is stopping */
     struct archive_scope scope;
-    struct archive_task_callbacks callbacks;
+    struct archive_scan_callbacks callbacks;
     enum task_stage stage;
     uint64_t lead_count;
     uint64_t awaited; /* a batch, then a look */
@@ -32,7 +32,7 @@ struct archive_task {
     size_t at; /* the segment that is being read */
     uint64_t done_bytes;
     uint64_t total_bytes;
-    uint64_t told_ms;
+    uint64_t reported_ms;
     bool is_abandoned;
     uv_work_t work;
     struct bytes buffer;
@@ -41,10 +41,10 @@ struct archive_task {
 
 /* Its command is the caller's to end. */
 static struct command *
-end(struct archive_task *t)
+end(struct archive_scan *t)
 {
     struct command *command = t->command;
-    struct archive_task **at = &t->node->archive_tasks;
+    struct archive_scan **at = &t->node->archive_tasks;
     while (*at != t)
         at = &(*at)->next;
     *at = t->next;
@@ -57,14 +57,14 @@ end(struct archive_task *t)
 }
 
 static void
-answer(struct archive_task *t)
+reply(struct archive_scan *t)
 {
-    t->callbacks.answer_cb(t->callbacks.ctx, t->command, &t->listing);
+    t->callbacks.reply_cb(t->callbacks.ctx, t->command, &t->listing);
     (void)end(t);
 }
 
 static const struct archive_segment *
-in_catalogue(const struct archive_task *t, struct segment_name name)
+in_manifest(const struct archive_scan *t, struct segment_name name)
 {
     const struct queue *q = state_queue(replica_state(t->node->replica), name.topic);
     return q == NULL ? NULL : topic_segment_at(q->topic, name.position);
@@ -75,34 +75,34 @@ in_catalogue(const struct archive_task *t, struct segment_name name)
 static void
 work_cb(uv_work_t *work)
 {
-    struct archive_task *t = work->data;
-    const struct archive_files files = archive_folder(t->node->config->data_dir);
+    struct archive_scan *t = work->data;
+    const struct archive_files files = archive_dir(t->node->config->data_dir);
     const struct listed_segment *s = &t->listing.segments[t->at];
     uint8_t *data = t->buffer.data;
     enum status st = files.read(files.ctx, s->name, 0, s->size_bytes, data);
     t->finding = st == ST_NOTFOUND ? FOUND_MISSING : FOUND_DAMAGED;
     if (st != ST_OK || crc32c(0, data, s->size_bytes) != s->crc)
         return;
-    t->finding = FOUND_WHOLE;
+    t->finding = FOUND_INTACT;
     t->callbacks.read_cb(t->callbacks.ctx, slice_of(data, s->size_bytes));
 }
 
-static void read_next(struct archive_task *t);
+static void read_next(struct archive_scan *t);
 
 static void
 worked_cb(uv_work_t *work, int cancelled)
 {
-    struct archive_task *t = work->data;
+    struct archive_scan *t = work->data;
     const struct listed_segment *s = &t->listing.segments[t->at++];
     (void)cancelled; /* nobody cancels it */
     if (t->command == NULL) {
         (void)end(t);
         return;
     }
-    if (t->finding != FOUND_WHOLE && in_catalogue(t, s->name) == NULL)
+    if (t->finding != FOUND_INTACT && in_manifest(t, s->name) == NULL)
         t->finding = FOUND_DROPPED;
-    else if (t->finding != FOUND_WHOLE)
-        archiving_doubt(t->node->replica, s->name);
+    else if (t->finding != FOUND_INTACT)
+        archiving_mark_suspect(t->node->replica, s->name);
     t->done_bytes += s->size_bytes;
     bool is_last =
         t->at == t->listing.segment_count || s[1].name.topic != s->name.topic;
@@ -110,14 +110,14 @@ worked_cb(uv_work_t *work, int cancelled)
         !t->is_abandoned)
         read_next(t);
     else
-        answer(t);
+        reply(t);
 }
 
 static void
-read_next(struct archive_task *t)
+read_next(struct archive_scan *t)
 {
     if (t->callbacks.read_cb == NULL || t->at == t->listing.segment_count) {
-        answer(t);
+        reply(t);
         return;
     }
     t->stage = TASK_READING;
@@ -127,12 +127,12 @@ read_next(struct archive_task *t)
 }
 
 static void
-tell(struct archive_task *t, uint64_t now_ms)
+tell(struct archive_scan *t, uint64_t now_ms)
 {
     char json[80];
-    if (t->command->progress_cb == NULL || now_ms < t->told_ms + PROGRESS_MS)
+    if (t->command->progress_cb == NULL || now_ms < t->reported_ms + PROGRESS_MS)
         return;
-    t->told_ms = now_ms;
+    t->reported_ms = now_ms;
     (void)snprintf(json, sizeof json, "{\"bytes\":%llu,\"total_bytes\":%llu}",
                    (unsigned long long)t->done_bytes,
                    (unsigned long long)t->total_bytes);
@@ -143,17 +143,17 @@ tell(struct archive_task *t, uint64_t now_ms)
 /* --- before that --- */
 
 static bool
-is_in_scope(const struct archive_task *t, const struct listed_segment *s)
+is_in_scope(const struct archive_scan *t, const struct listed_segment *s)
 {
     const struct archive_scope *scope = &t->scope;
     return (scope->topic == 0 || scope->topic == s->name.topic) &&
            s->last_ms >= scope->from_ms &&
            (scope->before_ms == 0 ||
-            in_catalogue(t, s->name)->first_ms < scope->before_ms);
+            in_manifest(t, s->name)->first_ms < scope->before_ms);
 }
 
 static void
-list(struct archive_task *t)
+list(struct archive_scan *t)
 {
     struct replica *r = t->node->replica;
     struct archive_listing *l = &t->listing;
@@ -173,13 +173,13 @@ list(struct archive_task *t)
 }
 
 static void
-await_commit(struct archive_task *t)
+await_commit(struct archive_scan *t)
 {
     struct replica *r = t->node->replica;
     enum status st =
         t->awaited == 0 ? ST_OK : replica_batch_status(r, t->lead_count, t->awaited);
     if (st == ST_OK) {
-        t->awaited = archiving_look(r);
+        t->awaited = archiving_poll(r);
         t->stage = TASK_WRITING;
     } else if (st != ST_AGAIN) {
         t->stage = TASK_LISTING;
@@ -187,16 +187,16 @@ await_commit(struct archive_task *t)
 }
 
 static void
-go_on(struct archive_task *t, uint64_t now_ms)
+advance(struct archive_scan *t, uint64_t now_ms)
 {
     struct replica *r = t->node->replica;
-    if (t->stage == TASK_LISTING && !replica_is_handing_over(r))
+    if (t->stage == TASK_LISTING && !replica_is_transferring(r))
         list(t);
     if (t->stage == TASK_COMMITTING)
         await_commit(t);
     if (t->stage == TASK_READING)
         tell(t, now_ms);
-    else if (t->stage == TASK_WRITING && archiving_has_looked(r, t->awaited))
+    else if (t->stage == TASK_WRITING && archiving_has_polled(r, t->awaited))
         read_next(t);
     else if (t->stage == TASK_WRITING && now_ms >= t->command->deadline_ms)
         command_fail(end(t), EXIT_FAILED,
@@ -208,20 +208,20 @@ go_on(struct archive_task *t, uint64_t now_ms)
 }
 
 void
-archive_task_begin(struct command *command,
+archive_scan_begin(struct command *command,
                    const struct archive_scope *scope,
-                   const struct archive_task_callbacks *callbacks)
+                   const struct archive_scan_callbacks *callbacks)
 {
     struct node *n = command->node;
-    struct archive_task *t = mem_alloc(sizeof *t);
+    struct archive_scan *t = mem_alloc(sizeof *t);
     unsigned reading = 0;
-    *t = (struct archive_task){.next = n->archive_tasks,
+    *t = (struct archive_scan){.next = n->archive_tasks,
                                .node = n,
                                .command = command,
                                .scope = *scope,
                                .callbacks = *callbacks};
     n->archive_tasks = t;
-    for (const struct archive_task *other = t; other != NULL; other = other->next)
+    for (const struct archive_scan *other = t; other != NULL; other = other->next)
         reading += other->callbacks.read_cb != NULL;
     if (reading > READING_TASKS + (command->caller == NULL))
         command_fail(end(t), EXIT_REFUSED,
@@ -229,22 +229,22 @@ archive_task_begin(struct command *command,
                      "later, or on another node",
                      reading - 1);
     else
-        go_on(t, node_now_ms());
+        advance(t, node_now_ms());
 }
 
 void
-archive_tasks_turn(struct node *n, uint64_t now_ms)
+archive_scans_tick(struct node *n, uint64_t now_ms)
 {
-    for (struct archive_task *t = n->archive_tasks, *next; t != NULL; t = next) {
+    for (struct archive_scan *t = n->archive_tasks, *next; t != NULL; t = next) {
         next = t->next;
-        go_on(t, now_ms);
+        advance(t, now_ms);
     }
 }
 
 void
-archive_tasks_stop(struct node *n)
+archive_scans_stop(struct node *n)
 {
-    for (struct archive_task *t = n->archive_tasks, *next; t != NULL; t = next) {
+    for (struct archive_scan *t = n->archive_tasks, *next; t != NULL; t = next) {
         next = t->next;
         command_fail(t->command, EXIT_FAILED, "the node is stopping");
         t->command = NULL;

@@ -21,13 +21,13 @@ struct archive_scope {
 };
 
 enum segment_finding {
-    FOUND_WHOLE,
+    FOUND_INTACT,
     FOUND_DROPPED, /* it has left the catalogue since the task began */
     FOUND_MISSING, /* the keeper is told of these two */
     FOUND_DAMAGED,
 };
 
-struct archive_task_callbacks {
+struct archive_scan_callbacks {
     /* On the pool, of each segment that is whole. NULL: no file is read. */
     void (*read_cb)(void *ctx, struct slice bytes);
     /* After that on the core, of each segment; is_last: of its topic. False: no more are wanted. */
@@ -37,18 +37,18 @@ struct archive_task_callbacks {
                      bool is_last);
     /* Answers the command, unless the task has failed it. The listing has the segments
      * of the scope. */
-    void (*answer_cb)(void *ctx,
-                      struct command *command,
-                      const struct archive_listing *listing);
+    void (*reply_cb)(void *ctx,
+                     struct command *command,
+                     const struct archive_listing *listing);
     void (*free_cb)(void *ctx); /* once, at the end; may be NULL */
     void *ctx;
 };
 
-void archive_task_begin(struct command *command,
+void archive_scan_begin(struct command *command,
                         const struct archive_scope *scope,
-                        const struct archive_task_callbacks *callbacks);
+                        const struct archive_scan_callbacks *callbacks);
 /* Once a turn; and at the end, after which the loop must run once more. */
-void archive_tasks_turn(struct node *n, uint64_t now_ms);
-void archive_tasks_stop(struct node *n);
+void archive_scans_tick(struct node *n, uint64_t now_ms);
+void archive_scans_stop(struct node *n);
 
 #endif

@@ -23,16 +23,16 @@
 #include <string.h>
 
 #define APPLY_MS       30000
-#define IMAGE_MS       60000 /* without any progress */
+#define SNAPSHOT_MS    60000 /* without any progress */
 #define PROGRESS_MS    500
-#define PIECE_CHUNKS   4
+#define CHUNK_CHUNKS   4
 #define NODES_ASK      "position" /* the verb that is for nodes, not for people */
 #define BEFORE_ARCHIVE "state" /* as "stream", when "backup archive" will be appended */
 
 enum backup_stage {
     BACKUP_ASKING,
     BACKUP_APPLYING,
-    BACKUP_IMAGING,
+    BACKUP_SNAPSHOTTER,
 };
 
 struct backup {
@@ -42,7 +42,7 @@ struct backup {
     uint64_t index;       /* the state must be that after this entry, or later */
     uint64_t time_ms;     /* when it was asked for */
     uint64_t deadline_ms; /* of the stage */
-    uint64_t told_ms;     /* progress, last */
+    uint64_t reported_ms; /* progress, last */
     uint64_t failed;      /* images that had, before ours was asked for */
     uint64_t bytes;       /* of the image, last */
 };
@@ -50,10 +50,10 @@ struct backup {
 /* --- the stream --- */
 
 struct backup_source {
-    struct disk_picture *picture;
+    struct disk_snapshot_reader *snapshot_reader;
     struct backup_writer writer;
     struct backup_info info;
-    bool has_head;
+    bool has_header;
     bool has_end;
 };
 
@@ -61,22 +61,22 @@ static enum status
 fill_cb(void *ctx, struct bytes *out)
 {
     struct backup_source *s = ctx;
-    struct slice piece;
+    struct slice chunk;
     if (s->has_end)
         return ST_OK;
-    if (!s->has_head)
-        backup_put_head(&s->writer, &s->info, out);
-    s->has_head = true;
-    for (int i = 0; i < PIECE_CHUNKS; i++) {
-        enum status st = disk_picture_next(s->picture, &piece);
+    if (!s->has_header)
+        backup_put_header(&s->writer, &s->info, out);
+    s->has_header = true;
+    for (int i = 0; i < CHUNK_CHUNKS; i++) {
+        enum status st = disk_snapshot_reader_next(s->snapshot_reader, &chunk);
         if (st != ST_OK)
             return st;
-        if (piece.size == 0) {
+        if (chunk.size == 0) {
             backup_put_end(&s->writer, out);
             s->has_end = true;
             return ST_OK;
         }
-        backup_put_chunk(&s->writer, piece, out);
+        backup_put_chunk(&s->writer, chunk, out);
     }
     return ST_OK;
 }
@@ -85,24 +85,24 @@ static void
 free_cb(void *ctx)
 {
     struct backup_source *s = ctx;
-    disk_picture_close(s->picture);
+    disk_snapshot_reader_close(s->snapshot_reader);
     mem_free(s);
 }
 
 static struct control_stream *
-stream_of(const struct backup *b, struct disk_picture *picture)
+stream_of(const struct backup *b, struct disk_snapshot_reader *snapshot_reader)
 {
-    const struct rlog_snapshot_meta *meta = disk_picture_meta(picture);
+    const struct rlog_snapshot_meta *meta = disk_snapshot_reader_meta(snapshot_reader);
     struct backup_source *s = mem_calloc(1, sizeof *s);
-    s->picture = picture;
+    s->snapshot_reader = snapshot_reader;
     s->info = (struct backup_info){
         .node_id = b->node->config->node_id,
         .index = meta->index,
         .term = meta->term,
-        .chain = meta->chain,
+        .applied_hash = meta->applied_hash,
         .time_ms = b->time_ms,
-        .image_bytes = meta->size_bytes,
-        .image_crc = meta->crc,
+        .snapshot_bytes = meta->size_bytes,
+        .snapshot_crc = meta->crc,
         .has_archives = strcmp(b->command->argv[1], BEFORE_ARCHIVE) == 0,
     };
     config_cluster_id(b->node->config, s->info.cluster_id);
@@ -131,16 +131,17 @@ end(struct backup *b)
 static void
 begin_stream(struct backup *b, uint64_t index)
 {
-    struct disk_picture *picture = NULL;
+    struct disk_snapshot_reader *snapshot_reader = NULL;
     struct json_writer w;
-    enum status st = disk_picture_open(b->node->config->data_dir, index, &picture);
+    enum status st =
+        disk_snapshot_reader_open(b->node->config->data_dir, index, &snapshot_reader);
     if (st != ST_OK) {
         command_fail(end(b), EXIT_FAILED, "the snapshot of entry %llu: %s",
                      (unsigned long long)index, status_name(st));
         return;
     }
-    const struct rlog_snapshot_meta *meta = disk_picture_meta(picture);
-    b->command->stream = stream_of(b, picture);
+    const struct rlog_snapshot_meta *meta = disk_snapshot_reader_meta(snapshot_reader);
+    b->command->stream = stream_of(b, snapshot_reader);
     log_event(LOG_INFO, "backup.begun", "index=%llu bytes=%llu",
               (unsigned long long)meta->index, (unsigned long long)meta->size_bytes);
     json_write_begin(&w, &b->command->json);
@@ -159,12 +160,13 @@ tell(struct backup *b, uint64_t now_ms)
     struct bytes json = {0};
     struct json_writer w;
     struct command *command = b->command;
-    if (command->progress_cb == NULL || now_ms - b->told_ms < PROGRESS_MS)
+    if (command->progress_cb == NULL || now_ms - b->reported_ms < PROGRESS_MS)
         return;
-    b->told_ms = now_ms;
+    b->reported_ms = now_ms;
     json_write_begin(&w, &json);
     json_object_begin(&w, NULL);
-    json_put_string(&w, "stage", b->stage == BACKUP_IMAGING ? "snapshot" : "waiting");
+    json_put_string(&w, "stage",
+                    b->stage == BACKUP_SNAPSHOTTER ? "snapshot" : "waiting");
     json_put_u64(&w, "bytes", b->bytes);
     json_object_end(&w);
     (void)command->progress_cb(command->done_ctx, slice_of(json.data, json.size));
@@ -172,13 +174,13 @@ tell(struct backup *b, uint64_t now_ms)
 }
 
 static void
-go_on_applying(struct backup *b, const struct replica_status *s, uint64_t now_ms)
+continue_applying(struct backup *b, const struct replica_status *s, uint64_t now_ms)
 {
     if (s->log.applied_index >= b->index) {
-        b->stage = BACKUP_IMAGING;
-        b->failed = s->images_failed;
-        b->deadline_ms = now_ms + IMAGE_MS;
-        replica_want_image(b->node->replica, b->index);
+        b->stage = BACKUP_SNAPSHOTTER;
+        b->failed = s->snapshots_failed;
+        b->deadline_ms = now_ms + SNAPSHOT_MS;
+        replica_request_snapshot(b->node->replica, b->index);
     } else if (now_ms >= b->deadline_ms) {
         command_fail(end(b), EXIT_NO_LEADER,
                      "this node still lacks entries up to %llu: it is at %llu",
@@ -188,24 +190,24 @@ go_on_applying(struct backup *b, const struct replica_status *s, uint64_t now_ms
 }
 
 static void
-go_on_imaging(struct backup *b, const struct replica_status *s, uint64_t now_ms)
+continue_snapshotter(struct backup *b, const struct replica_status *s, uint64_t now_ms)
 {
-    if (s->image_bytes != b->bytes)
-        b->deadline_ms = now_ms + IMAGE_MS;
-    b->bytes = s->image_bytes;
+    if (s->snapshot_bytes != b->bytes)
+        b->deadline_ms = now_ms + SNAPSHOT_MS;
+    b->bytes = s->snapshot_bytes;
     if (s->log.snapshot_index >= b->index)
         begin_stream(b, s->log.snapshot_index);
-    else if (s->images_failed != b->failed)
+    else if (s->snapshots_failed != b->failed)
         command_fail(end(b), EXIT_FAILED,
                      "no snapshot could be taken: the disk of this node has no room "
                      "for one more");
     else if (now_ms >= b->deadline_ms)
         command_fail(end(b), EXIT_FAILED, "no snapshot could be taken for %d s",
-                     IMAGE_MS / 1000);
+                     SNAPSHOT_MS / 1000);
 }
 
 void
-backup_turn(struct node *n, uint64_t now_ms)
+backup_tick(struct node *n, uint64_t now_ms)
 {
     struct replica_status status;
     struct backup *b = n->backup;
@@ -217,10 +219,10 @@ backup_turn(struct node *n, uint64_t now_ms)
     case BACKUP_ASKING: /* the question has a deadline of its own */
         break;
     case BACKUP_APPLYING:
-        go_on_applying(b, &status, now_ms);
+        continue_applying(b, &status, now_ms);
         break;
-    case BACKUP_IMAGING:
-        go_on_imaging(b, &status, now_ms);
+    case BACKUP_SNAPSHOTTER:
+        continue_snapshotter(b, &status, now_ms);
         break;
     }
 }
@@ -233,16 +235,15 @@ backup_stop(struct node *n)
 }
 
 static enum status
-read_index(const struct command *answer, uint64_t *ret_index)
+read_index(const struct command *reply, uint64_t *ret_index)
 {
     struct json_object *o = mem_calloc(1, sizeof *o);
     enum status st = ST_INVALID;
     int64_t index = 0;
     json_object_init(o);
-    if (json_parse(o, slice_of(answer->json.data, answer->json.size)) ==
-        JSON_IS_OBJECT) {
+    if (json_parse(o, slice_of(reply->json.data, reply->json.size)) == JSON_IS_OBJECT) {
         const struct json_member *m = json_find(o, "index");
-        if (m != NULL && json_whole(m->value, &index) == ST_OK && index > 0)
+        if (m != NULL && json_integer(m->value, &index) == ST_OK && index > 0)
             st = ST_OK;
     }
     json_object_fini(o);
@@ -252,13 +253,13 @@ read_index(const struct command *answer, uint64_t *ret_index)
 }
 
 static void
-asked_cb(void *ctx, struct command *answer)
+asked_cb(void *ctx, struct command *reply)
 {
     struct backup *b = ctx;
-    if (answer->exit != EXIT_DONE) {
-        command_fail(end(b), answer->exit, "%.*s", (int)answer->text.size,
-                     (const char *)answer->text.data);
-    } else if (read_index(answer, &b->index) != ST_OK) {
+    if (reply->exit != EXIT_DONE) {
+        command_fail(end(b), reply->exit, "%.*s", (int)reply->text.size,
+                     (const char *)reply->text.data);
+    } else if (read_index(reply, &b->index) != ST_OK) {
         command_fail(end(b), EXIT_FAILED, "the leader's answer cannot be read");
     } else {
         b->stage = BACKUP_APPLYING;
@@ -282,7 +283,7 @@ run_stream(struct command *command)
     b->command = command;
     b->time_ms = node_wall_ms();
     n->backup = b;
-    control_ask_leader(n, "{\"argv\":[\"backup\",\"position\"]}", asked_cb, b);
+    control_request_leader(n, "{\"argv\":[\"backup\",\"position\"]}", asked_cb, b);
 }
 
 /* Everything confirmed until now is in entries up to here, and when the batch is

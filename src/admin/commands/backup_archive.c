@@ -17,7 +17,7 @@
 struct source {
     struct archive_files files;
     struct node *node;
-    bool has_head;
+    bool has_header;
     bool is_unread; /* the segment at the end of the last piece */
     size_t at;
     size_t count;
@@ -28,20 +28,20 @@ static enum status
 fill_cb(void *ctx, struct bytes *out)
 {
     struct source *source = ctx;
-    if (!source->has_head)
-        backup_archive_head_put(bytes_extend(out, BACKUP_ARCHIVE_HEAD_BYTES),
-                                (uint32_t)source->count);
-    source->has_head = true;
+    if (!source->has_header)
+        backup_archive_header_put(bytes_extend(out, BACKUP_ARCHIVE_HEADER_BYTES),
+                                  (uint32_t)source->count);
+    source->has_header = true;
     if (source->at == source->count)
         return ST_OK;
     struct listed_segment s = source->segments[source->at];
-    uint8_t *head = bytes_extend(out, BACKUP_SEGMENT_HEAD_BYTES + s.size_bytes);
-    uint8_t *data = head + BACKUP_SEGMENT_HEAD_BYTES;
+    uint8_t *header = bytes_extend(out, BACKUP_SEGMENT_HEADER_BYTES + s.size_bytes);
+    uint8_t *data = header + BACKUP_SEGMENT_HEADER_BYTES;
     source->is_unread =
         source->files.read(source->files.ctx, s.name, 0, s.size_bytes, data) != ST_OK;
     if (source->is_unread)
         memset(data, 0, s.size_bytes);
-    backup_segment_head_put(head, &s);
+    backup_segment_header_put(header, &s);
     source->at++;
     return ST_OK;
 }
@@ -49,7 +49,7 @@ fill_cb(void *ctx, struct bytes *out)
 /* Only the catalogue knows whether a file that is not there was dropped. If it was not, its
  * zeros make the backup a damaged one. */
 static void
-amend_cb(void *ctx, struct bytes *piece)
+amend_cb(void *ctx, struct bytes *chunk)
 {
     struct source *source = ctx;
     struct replica *r = source->node->replica; /* NULL: the node is stopping */
@@ -59,16 +59,16 @@ amend_cb(void *ctx, struct bytes *piece)
     struct listed_segment s = source->segments[source->at - 1];
     const struct queue *q = state_queue(replica_state(r), s.name.topic);
     if (q != NULL && topic_segment_at(q->topic, s.name.position) != NULL) {
-        archiving_doubt(r, s.name);
+        archiving_mark_suspect(r, s.name);
         return;
     }
     s.name.topic = 0;
-    backup_segment_head_put(
-        piece->data + piece->size - s.size_bytes - BACKUP_SEGMENT_HEAD_BYTES, &s);
+    backup_segment_header_put(
+        chunk->data + chunk->size - s.size_bytes - BACKUP_SEGMENT_HEADER_BYTES, &s);
 }
 
 static void
-answer_cb(void *ctx, struct command *command, const struct archive_listing *listing)
+reply_cb(void *ctx, struct command *command, const struct archive_listing *listing)
 {
     struct node *n = command->node;
     const struct archive_report *report = &archiving_status(n->replica)->report;
@@ -83,15 +83,15 @@ answer_cb(void *ctx, struct command *command, const struct archive_listing *list
     }
     struct source *source =
         mem_calloc(1, sizeof *source + count * sizeof source->segments[0]);
-    struct control_stream_source stream = {BACKUP_ARCHIVE_HEAD_BYTES, fill_cb, mem_free,
-                                           source, amend_cb};
+    struct control_stream_source stream = {BACKUP_ARCHIVE_HEADER_BYTES, fill_cb,
+                                           mem_free, source, amend_cb};
     source->node = n;
-    source->files = archive_folder(n->config->data_dir);
+    source->files = archive_dir(n->config->data_dir);
     source->count = count;
     for (size_t i = 0; i < count; i++) {
         source->segments[i] = listing->segments[i];
         stream.total_bytes +=
-            BACKUP_SEGMENT_HEAD_BYTES + listing->segments[i].size_bytes;
+            BACKUP_SEGMENT_HEADER_BYTES + listing->segments[i].size_bytes;
     }
     command->stream = control_stream_new(&n->loop, &stream);
     struct json_writer w;
@@ -107,7 +107,7 @@ backup_archive_run(struct command *command)
 {
     struct command_args args;
     struct archive_scope scope = {.topic = 0};
-    if (!command_read_args(command, COMMAND_QUEUE | COMMAND_NO_WORD, &args))
+    if (!command_read_args(command, COMMAND_QUEUE | COMMAND_NO_POSITIONAL, &args))
         return;
     if (args.queue != NULL) {
         const struct queue *q = command_find(command, KIND_QUEUE, args.queue);
@@ -116,6 +116,6 @@ backup_archive_run(struct command *command)
         scope.topic =
             q->subscription != NULL ? q->subscription->fields.topic : q->number;
     }
-    archive_task_begin(command, &scope,
-                       &(struct archive_task_callbacks){.answer_cb = answer_cb});
+    archive_scan_begin(command, &scope,
+                       &(struct archive_scan_callbacks){.reply_cb = reply_cb});
 }

@@ -1,4 +1,4 @@
-/* Bulk: one record has what LIMIT_SWEEP_MESSAGES messages that are looked at give, so
+/* Bulk: one record has what LIMIT_BULK_MESSAGES messages that are looked at give, so
  * that neither the leader nor a follower is busy with it for long. A record is done
  * whole or not at all; the command as a whole may end between two of them when
  * leadership is lost, and what is done then stays done. Messages that come while it
@@ -14,8 +14,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define FILTER_MOST (256 + LIMIT_REASON_BYTES)
-#define TEXT_IS     "text="
+#define FILTER_MAX (256 + LIMIT_REASON_BYTES)
+#define TEXT_IS    "text="
 
 struct bulk_job {
     struct bulk bulk;
@@ -26,7 +26,7 @@ struct bulk_job {
     bool is_all;
     bool is_dry;
     char queue[LIMIT_QUEUE_NAME_BYTES + 1];
-    char filter[FILTER_MOST]; /* what bulk.key and text point into */
+    char filter[FILTER_MAX]; /* what bulk.key and text point into */
     struct slice text;
 };
 
@@ -60,7 +60,7 @@ static bool
 read_filter(struct bulk *bulk, char *pair, uint64_t now_ms)
 {
     char *value = strchr(pair, '=');
-    bool is_dead = bulk->places == SWEEP_DEAD;
+    bool is_dead = bulk->states == BULK_STATE_DEAD;
     if (value == NULL || value[1] == '\0')
         return false;
     *value++ = '\0';
@@ -90,20 +90,20 @@ read_filters(struct bulk_job *job, const char *filter, uint64_t now_ms)
         return false;
     memcpy(job->filter, filter, strlen(filter) + 1);
     const char *text = command_filter_text(job->filter);
-    if (text != NULL && job->bulk.places == SWEEP_DEAD) {
+    if (text != NULL && job->bulk.states == BULK_STATE_DEAD) {
         job->text = slice_from_text(text + strlen(TEXT_IS));
         job->bulk.text = &job->text;
         job->filter[text - job->filter] = '\0';
     }
     char *pair = strtok_r(job->filter, ",", &rest);
-    bool is_good = pair != NULL || job->bulk.text != NULL;
-    for (; is_good && pair != NULL; pair = strtok_r(NULL, ",", &rest))
-        is_good = read_filter(&job->bulk, pair, now_ms);
-    return is_good;
+    bool is_valid = pair != NULL || job->bulk.text != NULL;
+    for (; is_valid && pair != NULL; pair = strtok_r(NULL, ",", &rest))
+        is_valid = read_filter(&job->bulk, pair, now_ms);
+    return is_valid;
 }
 
 static void
-answer(struct command *command, const struct bulk_job *job)
+reply(struct command *command, const struct bulk_job *job)
 {
     const char *verb = job->bulk.is_redrive ? "redriven" : "purged";
     struct json_writer w;
@@ -132,7 +132,7 @@ step_done_cb(struct command *command)
     job->records += result->count > 0;
     job->left -= result->count;
     if (!result->has_more || (!job->is_all && job->left == 0)) {
-        answer(command, job);
+        reply(command, job);
         return;
     }
     job->bulk.after = result->seen;
@@ -145,7 +145,7 @@ static void
 step(struct command *command)
 {
     struct bulk_job *job = command->job;
-    job->bulk.most = job->is_all ? 0 : job->left;
+    job->bulk.max = job->is_all ? 0 : job->left;
     enum status st =
         broker_bulk(replica_broker(command->node->replica), slice_from_text(job->queue),
                     &job->bulk, job->is_dry, &job->result);
@@ -163,12 +163,12 @@ static struct bulk_job *
 job_new(struct command *command,
         const struct command_args *args,
         const struct queue *q,
-        uint8_t places)
+        uint8_t states)
 {
     struct broker *b = replica_broker(command->node->replica);
     struct bulk_job *job = mem_calloc(1, sizeof *job);
     command->job = job; /* freed with it */
-    job->bulk.places = places;
+    job->bulk.states = states;
     job->is_all = args->count == 0;
     job->left = args->count;
     job->is_dry = args->is_dry;
@@ -176,7 +176,7 @@ job_new(struct command *command,
     if (args->filter != NULL &&
         !read_filters(job, args->filter, broker_cluster_time_ms(b))) {
         command_fail(command, EXIT_USAGE,
-                     places == SWEEP_DEAD
+                     states == BULK_STATE_DEAD
                          ? "--filter takes reason=nack|moved|damaged|attempts, "
                            "key=PUBLISHERKEY, older=SECONDS and, as the last one, "
                            "text=TEXT, with commas between"
@@ -190,10 +190,10 @@ void
 command_bulk(struct command *command,
              const struct command_args *args,
              bool is_redrive,
-             uint8_t places)
+             uint8_t states)
 {
     const struct queue *q = command_find_queue(command, args);
-    struct bulk_job *job = q == NULL ? NULL : job_new(command, args, q, places);
+    struct bulk_job *job = q == NULL ? NULL : job_new(command, args, q, states);
     if (job == NULL)
         return;
     job->bulk.is_redrive = is_redrive;
@@ -201,26 +201,26 @@ command_bulk(struct command *command,
 }
 
 void
-command_bulk_run(struct command *command,
-                 const struct command_args *args,
-                 enum run_kind kind)
+command_bulk_task(struct command *command,
+                  const struct command_args *args,
+                  enum task_kind kind)
 {
-    uint8_t places = kind == RUN_REDRIVE ? SWEEP_DEAD : SWEEP_WAITING;
+    uint8_t states = kind == TASK_REDRIVE ? BULK_STATE_DEAD : BULK_STATE_WAITING;
     const struct queue *q = command_find_queue(command, args);
-    const struct bulk_job *job = q == NULL ? NULL : job_new(command, args, q, places);
+    const struct bulk_job *job = q == NULL ? NULL : job_new(command, args, q, states);
     if (job == NULL)
         return;
-    struct run_spec spec = {
+    struct task_spec spec = {
         .kind = kind,
         .rate = args->rate,
         .target = slice_from_text(args->to != NULL ? args->to : ""),
         .key = job->bulk.key,
         .reasons = job->bulk.reasons,
         .before_ms = job->bulk.before_ms,
-        .most = args->count,
+        .max = args->count,
         .text = job->bulk.text,
     };
-    command_answer_start(
+    command_reply_start(
         command, q, &spec,
-        broker_start_run(replica_broker(command->node->replica), q, &spec));
+        broker_start_task(replica_broker(command->node->replica), q, &spec));
 }

@@ -14,10 +14,10 @@ const char *command_filter_text(const char *filter);
 void command_bulk(struct command *command,
                   const struct command_args *args,
                   bool is_redrive,
-                  uint8_t places);
+                  uint8_t states);
 /* The same as a run, by --queue, --filter, --count, --rate and --to. */
-void command_bulk_run(struct command *command,
-                      const struct command_args *args,
-                      enum run_kind kind);
+void command_bulk_task(struct command *command,
+                       const struct command_args *args,
+                       enum task_kind kind);
 
 #endif

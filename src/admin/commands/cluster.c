@@ -37,7 +37,7 @@ put_disk(struct json_writer *w, struct node *n, const struct rlog_status *s)
     json_put_bool(w, "disk_slow", s->is_slow);
     json_put_u64(w, "disk_free_bytes", d.free_bytes);
     json_put_u64(w, "reserve_bytes", d.reserve_bytes);
-    json_put_bool(w, "has_disk_space", s->has_room);
+    json_put_bool(w, "has_disk_space", s->has_capacity);
 }
 
 static void
@@ -61,11 +61,12 @@ run_status(struct command *command)
     json_put_u64(&w, "applied_index", s.log.applied_index);
     json_put_u64(&w, "snapshot_index", s.log.snapshot_index);
     char chain[17];
-    (void)snprintf(chain, sizeof chain, "%016llx", (unsigned long long)s.log.chain);
+    (void)snprintf(chain, sizeof chain, "%016llx",
+                   (unsigned long long)s.log.applied_hash);
     json_put_string(&w, "applied_hash", chain);
     json_put_bool(&w, "serving", s.is_serving);
     json_put_bool(&w, "ready", is_ready);
-    json_put_bool(&w, "recovering", s.log.is_gated);
+    json_put_bool(&w, "recovering", s.log.is_recovering);
     json_put_bool(&w, "rejoining", s.log.is_rejoining);
     json_put_u64(&w, "format_version",
                  broker_format_version(replica_broker(n->replica)));
@@ -87,9 +88,9 @@ run_status(struct command *command)
                  n->is_removed ? ", REMOVED: the other nodes turn it away"
                  : s.log.is_rejoining
                      ? ", rejoining: restart gate closed until all is here again"
-                 : s.log.is_gated ? ", restart gate closed"
-                                  : "",
-                 s.is_frozen ? ", frozen" : "", s.log.is_full ? ", disk full" : "",
+                 : s.log.is_recovering ? ", restart gate closed"
+                                       : "",
+                 s.is_fenced ? ", frozen" : "", s.log.is_full ? ", disk full" : "",
                  s.log.is_slow ? ", disk slow" : "");
     command_done(command);
 }

@@ -46,20 +46,20 @@ describe_creation(const struct creation *c)
     struct json_writer w;
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
-    json_put_string(&w, "queue", c->args.word);
+    json_put_string(&w, "queue", c->args.positional);
     json_put_string(&w, "kind", command_kind_name(c->kind));
     bytes_printf(&command->text, "%s %s is created", command_kind_name(c->kind),
-                 c->args.word);
-    if (broker_is_host_label(slice_from_text(c->args.word))) {
+                 c->args.positional);
+    if (broker_is_host_label(slice_from_text(c->args.positional))) {
         char host[320];
-        (void)snprintf(host, sizeof host, "%s%s%s", c->args.word,
+        (void)snprintf(host, sizeof host, "%s%s%s", c->args.positional,
                        config->queue_domain[0] != '\0' ? "." : "",
                        config->queue_domain);
         json_put_string(&w, "host", host);
         bytes_printf(&command->text, "; its host name is %s", host);
     } else {
         char path[LIMIT_QUEUE_NAME_BYTES + 2];
-        (void)snprintf(path, sizeof path, "/%s", c->args.word);
+        (void)snprintf(path, sizeof path, "/%s", c->args.positional);
         json_put_string(&w, "path", path);
         bytes_printf(&command->text, "; its address is wss://HOST:PORT%s", path);
     }
@@ -73,8 +73,8 @@ describe_creation(const struct creation *c)
         json_object_end(&w);
         bytes_printf(&command->text, "\n  %-10s  username %-*s  password %s",
                      command_role_name((enum login_role)i),
-                     (int)(strlen(c->args.word) + strlen("-subscriber")), c->names[i],
-                     c->passwords[i]);
+                     (int)(strlen(c->args.positional) + strlen("-subscriber")),
+                     c->names[i], c->passwords[i]);
     }
     json_object_end(&w);
     json_object_end(&w);
@@ -89,7 +89,7 @@ create_queue(struct broker *b, const struct queue_spec *spec)
            : st == ST_EXISTS  ? FAILURE_NAME_TAKEN
            : st == ST_INVALID ? FAILURE_NAME
            : st == ST_RANGE   ? FAILURE_QUEUES
-           : st == ST_FULL    ? FAILURE_NO_ROOM
+           : st == ST_FULL    ? FAILURE_NO_DISK_SPACE
                               : FAILURE_INTERNAL;
 }
 
@@ -100,7 +100,7 @@ create(struct creation *c)
     struct node *n = c->command->node;
     struct broker *b = replica_broker(n->replica);
     struct queue_spec *spec = &c->spec.queue;
-    spec->name = slice_from_text(c->args.word);
+    spec->name = slice_from_text(c->args.positional);
     spec->tier = c->args.tier;
     memcpy(spec->logins, c->logins, sizeof spec->logins);
     node_queue_settings(n, spec->tier, spec->settings);
@@ -114,16 +114,16 @@ create(struct creation *c)
 }
 
 static void
-answer(const struct creation *c, unsigned code)
+reply(const struct creation *c, unsigned code)
 {
     struct command *command = c->command;
     const struct state *s = replica_state(command->node->replica);
     const struct queue *q = state_queue_by_name(s, c->spec.queue.name);
-    const char *name = c->args.word;
+    const char *name = c->args.positional;
     size_t suffix = c->kind == KIND_SUBSCRIPTION ? strlen(SUBSCRIPTION_DLQ_SUFFIX) : 0;
     if (code == 0) {
         describe_creation(c);
-        command_answer(command);
+        command_reply(command);
     } else if (code == FAILURE_NAME_TAKEN) {
         command_refuse(
             command, code, "there is a %s '%s%s' already",
@@ -154,7 +154,7 @@ create_done_cb(uv_work_t *work, int cancelled)
     else if (cancelled != 0 || c->status != ST_OK)
         command_fail(c->command, EXIT_FAILED, "the logins could not be made");
     else if (command_may_decide(c->command))
-        answer(c, create(c));
+        reply(c, create(c));
     mem_free_secret(c);
 }
 
@@ -186,7 +186,7 @@ run_create(struct command *command)
     if (c->kind == KIND_SUBSCRIPTION)
         options |= COMMAND_TOPIC | COMMAND_KINDS | COMMAND_PREFIX | COMMAND_FROM;
     if (!command_read_args(command, options, &c->args) ||
-        !caller_needs(command, ACCESS_ADMIN, c->args.word) ||
+        !caller_needs(command, ACCESS_ADMIN, c->args.positional) ||
         !command_read_settings(command, &c->args, c->kind, &c->settings) ||
         (c->kind == KIND_SUBSCRIPTION &&
          !read_subscription(command, &c->args, &c->spec))) {
@@ -194,16 +194,16 @@ run_create(struct command *command)
         return;
     }
     for (int i = 0; i < ROLE_COUNT; i++)
-        command_login_name(c->args.word, (enum login_role)i, c->names[i]);
+        command_login_name(c->args.positional, (enum login_role)i, c->names[i]);
     (void)uv_queue_work(&command->node->loop, &c->work, create_work_cb, create_done_cb);
 }
 
 const struct command_info COMMANDS_CREATE[] = {
     {"queue", "create", COMMAND_AT_LEADER, 1, 3 + SETTING_COUNT, run_create,
      "queue create NAME [SETTING=VALUE...] [--tier standard|dev]"},
-    {"topic", "create", COMMAND_BY_RIGHT, 1, 3 + SETTING_COUNT, run_create,
+    {"topic", "create", COMMAND_BY_PERMISSION, 1, 3 + SETTING_COUNT, run_create,
      "topic create NAME [SETTING=VALUE...] [--tier standard|dev]"},
-    {"subscription", "create", COMMAND_BY_RIGHT, 1, 11 + SETTING_COUNT, run_create,
+    {"subscription", "create", COMMAND_BY_PERMISSION, 1, 11 + SETTING_COUNT, run_create,
      "subscription create NAME --topic NAME [SETTING=VALUE...] [--kinds KIND,...] "
      "[--prefix PATH] [--from TIME] [--tier standard|dev]"},
     {.noun = NULL},

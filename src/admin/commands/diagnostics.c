@@ -38,10 +38,10 @@ begin(struct command *command)
 {
     struct node *n = command->node;
     struct report r = {
-        .survey = rounds_survey(n),
+        .monitor = diagnostics_monitor(n),
         .state = replica_state(n->replica),
         .broker = replica_broker(n->replica),
-        .now_ms = rounds_time_ms(n),
+        .now_ms = diagnostics_time_ms(n),
         .sees_nodes = caller_has(command, ACCESS_TO_SEE, ALL_NAMES),
         .sees_cb = sees_cb,
         .reads_cb = reads_cb,
@@ -56,11 +56,11 @@ begin(struct command *command)
 static void
 put_source(struct report *r)
 {
-    const struct cluster_facts *c = &r->survey->cluster;
+    const struct cluster_sample *c = &r->monitor->cluster;
     json_put_u64(&r->w, "node", c->node);
     json_put_u64(&r->w, "leader", c->is_serving ? c->node : 0);
     if (c->is_serving)
-        json_put_u64(&r->w, "measured_since_ms", r->survey->since_ms);
+        json_put_u64(&r->w, "measured_since_ms", r->monitor->since_ms);
 }
 
 /* --- Runs --- */
@@ -69,12 +69,12 @@ put_source(struct report *r)
 static void
 offer_runs(struct ranking *ranking, const struct queue *q, uint64_t ended_after_ms)
 {
-    const struct queue_run *run;
-    for (uint32_t age = 0; (run = run_by_age(q, age)) != NULL; age++) {
-        bool is_running = run->state == RUN_RUNNING;
-        uint64_t score = (uint64_t)is_running << 63 | run->started_ms;
-        if (run->kind != RUN_DRY_REPLAY &&
-            (is_running || run->ended_ms > ended_after_ms))
+    const struct queue_task *task;
+    for (uint32_t age = 0; (task = task_by_age(q, age)) != NULL; age++) {
+        bool is_running = task->state == TASK_RUNNING;
+        uint64_t score = (uint64_t)is_running << 63 | task->started_ms;
+        if (task->kind != TASK_DRY_REPLAY &&
+            (is_running || task->ended_ms > ended_after_ms))
             ranking_offer(ranking, (struct ranked){score, q, age});
     }
 }
@@ -85,7 +85,7 @@ put_runs(struct command *command, struct json_writer *w, const struct ranking *r
     json_array_begin(w, "tasks");
     for (uint32_t i = 0; i < ranking->count; i++) {
         const struct queue *q = ranking->top[i].item;
-        command_put_run(command, w, NULL, q, run_by_age(q, ranking->top[i].part));
+        command_put_task(command, w, NULL, q, task_by_age(q, ranking->top[i].part));
     }
     json_array_end(w);
     bytes_clear(&command->text); /* these answers are JSON only */
@@ -94,11 +94,12 @@ put_runs(struct command *command, struct json_writer *w, const struct ranking *r
 static void
 put_recent_runs(struct command *command, struct report *r)
 {
-    struct ranking ranking = {.most = RUNS_LISTED};
-    const struct surveyed_queue *sq = NULL;
+    struct ranking ranking = {.max = RUNS_LISTED};
+    const struct monitored_queue *sq = NULL;
     uint64_t after_ms = r->now_ms - RUN_LISTED_MS;
-    while ((sq = survey_next(r->survey, sq)) != NULL) {
-        const struct queue *q = sq->facts.run_ms > after_ms ? report_seen(r, sq) : NULL;
+    while ((sq = monitor_next(r->monitor, sq)) != NULL) {
+        const struct queue *q =
+            sq->sample.task_ms > after_ms ? report_seen(r, sq) : NULL;
         if (q != NULL)
             offer_runs(&ranking, q, after_ms);
     }
@@ -110,9 +111,9 @@ put_recent_runs(struct command *command, struct report *r)
 /* The members that take a walk over all queues. They depend on the caller's rules alone, so
  * those who have the same ones share them for a round. */
 static void
-put_surveyed(struct command *command, struct report *r, const char *match)
+put_monitored(struct command *command, struct report *r, const char *match)
 {
-    struct cache *cache = &command->node->rounds.survey.cache;
+    struct cache *cache = &command->node->diagnostics.monitor.cache;
     struct bytes *json = &command->json;
     struct bytes words = {0};
     size_t start = json->size;
@@ -122,9 +123,9 @@ put_surveyed(struct command *command, struct report *r, const char *match)
     if (command->caller != NULL)
         access_rules_format(command->caller, &words);
     struct slice question = slice_of(words.data, words.size);
-    struct slice answer = cache_find(cache, question);
-    if (answer.size > 0) {
-        bytes_put_slice(json, answer);
+    struct slice reply = cache_find(cache, question);
+    if (reply.size > 0) {
+        bytes_put_slice(json, reply);
     } else {
         report_problems(r, NULL, NULL);
         report_queues(r, match);
@@ -140,14 +141,14 @@ run_overview(struct command *command)
     const struct viewer viewer = {.is_operator = command->caller == NULL,
                                   .key = command->caller};
     struct command_args args;
-    if (!command_read_args(command, COMMAND_MATCH | COMMAND_NO_WORD, &args))
+    if (!command_read_args(command, COMMAND_MATCH | COMMAND_NO_POSITIONAL, &args))
         return;
     struct report r = begin(command);
     put_source(&r);
     report_nodes(&r);
-    put_surveyed(command, &r, args.match != NULL ? args.match : "");
+    put_monitored(command, &r, args.match != NULL ? args.match : "");
     json_array_begin(&r.w, "recent");
-    if (r.survey->cluster.is_serving)
+    if (r.monitor->cluster.is_serving)
         broker_read_latest_audit(r.broker, EVENTS_LISTED, &viewer, &r.w);
     json_array_end(&r.w);
     json_object_end(&r.w);
@@ -167,29 +168,29 @@ run_problem_list(struct command *command)
 static void
 run_node_health(struct command *command)
 {
-    rounds_write_health(command->node, &command->json);
+    diagnostics_write_health(command->node, &command->json);
     command_done(command);
 }
 
 /* An older node has no such command, and is shown without these numbers. */
 static void
-health_told_cb(void *ctx, struct command *command)
+health_reported_cb(void *ctx, struct command *command)
 {
     if (command->exit == EXIT_DONE)
-        rounds_read_health(ctx, command->peer,
-                           slice_of(command->json.data, command->json.size));
+        diagnostics_read_health(ctx, command->peer,
+                                slice_of(command->json.data, command->json.size));
 }
 
 void
-insight_turn(struct node *n, uint64_t now_ms)
+diagnostics_tick(struct node *n, uint64_t now_ms)
 {
-    const struct cluster_facts *c = &n->rounds.survey.cluster;
-    if (!rounds_turn(n, now_ms))
+    const struct cluster_sample *c = &n->diagnostics.monitor.cluster;
+    if (!node_diagnostics_tick(n, now_ms))
         return;
     for (uint32_t i = 0; i < c->node_count; i++)
-        if (c->nodes[i].is_reached && c->nodes[i].id != c->node)
-            control_ask_peer(n, c->nodes[i].id, "{\"argv\":[\"node\",\"health\"]}",
-                             health_told_cb, n);
+        if (c->nodes[i].is_connected && c->nodes[i].id != c->node)
+            control_request_peer(n, c->nodes[i].id, "{\"argv\":[\"node\",\"health\"]}",
+                                 health_reported_cb, n);
 }
 
 /* --- One queue or topic --- */
@@ -200,7 +201,7 @@ put_setting(const struct command *command,
             const struct queue *q,
             enum setting_id id)
 {
-    struct setting_right needed = command_setting_right(q, id);
+    struct setting_permission needed = command_setting_permission(q, id);
     uint64_t value = q->settings[id];
     const struct setting_info *info = setting_info(id);
     struct json_writer *w = &r->w;
@@ -208,19 +209,19 @@ put_setting(const struct command *command,
     command_format_setting(r->state, id, value, text);
     json_object_begin(w, NULL);
     json_put_string(w, "name", info->name);
-    json_put_bool(w, "may_set", caller_has(command, needed.rights, needed.name));
-    if (id == SETTING_DEAD_LETTERS_TO) {
+    json_put_bool(w, "may_set", caller_has(command, needed.permissions, needed.name));
+    if (id == SETTING_DEAD_LETTER_QUEUE) {
         json_put_string(w, "value", text);
-    } else if (setting_word(id, value).size > 0) {
+    } else if (setting_value_name(id, value).size > 0) {
         json_put_string(w, "value", text);
         json_array_begin(w, "words");
-        for (uint64_t word = info->least; word <= info->most; word++)
-            json_put_text(w, NULL, setting_word(id, word));
+        for (uint64_t word = info->min; word <= info->max; word++)
+            json_put_text(w, NULL, setting_value_name(id, word));
         json_array_end(w);
     } else {
         json_put_u64(w, "value", value);
-        json_put_u64(w, "min", info->least);
-        json_put_u64(w, "max", info->most);
+        json_put_u64(w, "min", info->min);
+        json_put_u64(w, "max", info->max);
     }
     json_object_end(w);
 }
@@ -229,7 +230,7 @@ static void
 run_queue_inspect(struct command *command)
 {
     const struct queue *q = command_find(command, KIND_QUEUE, command->argv[2]);
-    struct ranking runs = {.most = RUNS_KEPT};
+    struct ranking runs = {.max = TASKS_RETAINED};
     if (q == NULL)
         return;
     enum queue_kind kind = command_kind_of(command, q);
@@ -279,17 +280,16 @@ static const char *
 read_search(const struct command_args *args, struct search *search, struct uuid *after)
 {
     *search = (struct search){
-        .state =
-            args->state != NULL ? messages_find_state(args->state) : MESSAGE_WAITING,
+        .state = args->state != NULL ? browse_find_state(args->state) : BROWSE_WAITING,
         .match = slice_from_text(args->match != NULL ? args->match : ""),
         .after = args->after != NULL ? after : NULL,
         .count = args->count != 0 ? args->count : SEARCH_COUNT,
     };
-    if (search->count > SEARCH_COUNT_MOST)
-        search->count = SEARCH_COUNT_MOST;
+    if (search->count > SEARCH_COUNT_MAX)
+        search->count = SEARCH_COUNT_MAX;
     if (args->queue == NULL)
         return "which queue? name it with --queue";
-    if (search->state == MESSAGE_STATES)
+    if (search->state == BROWSE_STATES)
         return "--state takes waiting, delayed, held or dead";
     if (args->after != NULL && !command_read_id(args->after, after))
         return "--after takes the id of a message";
@@ -300,7 +300,7 @@ static void
 run_msg_search(struct command *command)
 {
     unsigned options = COMMAND_QUEUE | COMMAND_STATE | COMMAND_MATCH | COMMAND_AFTER |
-                       COMMAND_COUNT | COMMAND_NO_WORD;
+                       COMMAND_COUNT | COMMAND_NO_POSITIONAL;
     struct command_args args;
     struct search search;
     struct uuid after;
@@ -315,9 +315,9 @@ run_msg_search(struct command *command)
     if (search.queue == NULL)
         return;
     struct report r = begin(command);
-    messages_put_page(&r.w, r.state, r.broker, &search);
+    browse_put_page(&r.w, r.state, r.broker, &search);
     json_object_end(&r.w);
-    command_answer_look(command);
+    command_reply_query(command);
 }
 
 /* The next queue by name, after that one or (NULL) the first, in which the caller may read
@@ -332,8 +332,8 @@ next_with(const struct command *command,
                                 ? state_queue_next(after)
                                 : state_queue_from(s, slice_from_text(""), false);
     for (; q != NULL; q = state_queue_next(q))
-        if (story_find(s, q, id) != NULL && command_kind_of(command, q) != KIND_DLQ &&
-            reads_cb(command, q))
+        if (message_history_find(s, q, id) != NULL &&
+            command_kind_of(command, q) != KIND_DLQ && reads_cb(command, q))
             return q;
     return NULL;
 }
@@ -366,7 +366,7 @@ run_msg_inspect(struct command *command)
     struct uuid id;
     if (!command_read_args(command, COMMAND_QUEUE, &args))
         return;
-    if (args.word == NULL || !command_read_id(args.word, &id)) {
+    if (args.positional == NULL || !command_read_id(args.positional, &id)) {
         command_fail(command, EXIT_USAGE, "the id of a message is wanted");
         return;
     }
@@ -374,7 +374,7 @@ run_msg_inspect(struct command *command)
         q = next_with(command, NULL, &id);
     else if ((q = find_readable(command, args.queue)) == NULL)
         return;
-    const struct message *m = q != NULL ? story_find(s, q, &id) : NULL;
+    const struct message *m = q != NULL ? message_history_find(s, q, &id) : NULL;
     if (m == NULL) {
         command_fail(command, EXIT_NOT_FOUND,
                      "there is no such message: nothing is kept of one that was "
@@ -382,25 +382,25 @@ run_msg_inspect(struct command *command)
         return;
     }
     struct report r = begin(command);
-    messages_put_one(&r.w, q, m, r.now_ms);
+    browse_put_message(&r.w, q, m, r.now_ms);
     put_also_in(command, &r.w, q, m);
     json_object_end(&r.w);
-    command_answer_look(command);
+    command_reply_query(command);
 }
 
-const struct command_info COMMANDS_INSIGHT[] = {
+const struct command_info COMMANDS_DIAGNOSTICS[] = {
     {"overview", "show", COMMAND_AT_LEADER_IF_ANY, 0, 2, run_overview,
      "overview show [--match TEXT]"},
     {"problem", "list", COMMAND_AT_LEADER_IF_ANY, 0, 0, run_problem_list,
      "problem list"},
     {"node", "health", COMMAND_HERE, 0, 0, run_node_health, "node health"},
-    {"queue", "inspect", COMMAND_BY_RIGHT, 1, 1, run_queue_inspect,
+    {"queue", "inspect", COMMAND_BY_PERMISSION, 1, 1, run_queue_inspect,
      "queue inspect NAME"},
-    {"topic", "inspect", COMMAND_BY_RIGHT, 1, 1, run_topic_inspect,
+    {"topic", "inspect", COMMAND_BY_PERMISSION, 1, 1, run_topic_inspect,
      "topic inspect NAME"},
-    {"msg", "search", COMMAND_BY_RIGHT, 2, 10, run_msg_search,
+    {"msg", "search", COMMAND_BY_PERMISSION, 2, 10, run_msg_search,
      "msg search --queue NAME [--state STATE] [--match TEXT] [--after ID] [--count N]"},
-    {"msg", "inspect", COMMAND_BY_RIGHT, 1, 3, run_msg_inspect,
+    {"msg", "inspect", COMMAND_BY_PERMISSION, 1, 3, run_msg_inspect,
      "msg inspect ID [--queue NAME]"},
     {.noun = NULL},
 };

@@ -11,13 +11,13 @@ static void
 redrive_one_by_run(struct command *command, const struct queue *q, struct message *m)
 {
     struct broker *b = replica_broker(command->node->replica);
-    const struct run_spec spec = {.kind = RUN_REDRIVE, .most = 1, .only = m};
-    if (m->place != PLACE_WAITING)
+    const struct task_spec spec = {.kind = TASK_REDRIVE, .max = 1, .only = m};
+    if (m->state != MESSAGE_WAITING)
         command_fail(command, EXIT_REFUSED,
                      "the message does not wait in %s: see 'msg history' there",
                      m->queue->name);
     else
-        command_answer_start(command, q, &spec, broker_start_run(b, q, &spec));
+        command_reply_start(command, q, &spec, broker_start_task(b, q, &spec));
 }
 
 static void
@@ -28,9 +28,9 @@ redrive_one(struct command *command,
     struct uuid id;
     uint64_t batch = 0;
     struct json_writer w;
-    if (!command_read_id(args->word, &id)) {
+    if (!command_read_id(args->positional, &id)) {
         command_fail(command, EXIT_USAGE, "'%s' is not the id of a message",
-                     args->word);
+                     args->positional);
         return;
     }
     struct message *m =
@@ -58,12 +58,12 @@ redrive_one(struct command *command,
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     json_put_string(&w, "queue", q->name);
-    json_put_string(&w, "id", args->word);
+    json_put_string(&w, "id", args->positional);
     json_put_u64(&w, "redriven", 1);
     json_put_bool(&w, "dry_run", args->is_dry);
     json_object_end(&w);
     bytes_printf(&command->text, "%s %s in queue %s",
-                 args->is_dry ? "would be redriven:" : "redriven:", args->word,
+                 args->is_dry ? "would be redriven:" : "redriven:", args->positional,
                  q->name);
     command_wait_batch(command, batch);
 }
@@ -78,8 +78,8 @@ run_dlq_redrive(struct command *command)
                                COMMAND_NO_WAIT,
                            &args))
         return;
-    if ((args.word != NULL) + args.is_all + (args.count > 0) != 1 ||
-        (args.word != NULL && args.filter != NULL)) {
+    if ((args.positional != NULL) + args.is_all + (args.count > 0) != 1 ||
+        (args.positional != NULL && args.filter != NULL)) {
         command_fail(command, EXIT_USAGE,
                      "one of ID, --all and --count is wanted; --filter goes with the "
                      "last two");
@@ -98,22 +98,22 @@ run_dlq_redrive(struct command *command)
         command_fail(command, EXIT_USAGE,
                      "%s has the dead letters of a subscription: name the subscription",
                      q->name);
-    else if (q->subscription != NULL && args.count > RUN_STEP_MESSAGES)
+    else if (q->subscription != NULL && args.count > TASK_STEP_MESSAGES)
         command_fail(command, EXIT_USAGE,
                      "--count is at most %d for a subscription: take --all",
-                     RUN_STEP_MESSAGES);
+                     TASK_STEP_MESSAGES);
     else if (has_text && needs_run)
         command_fail(command, EXIT_USAGE, "--rate and --no-wait do not go with text=");
     else if (has_text && q->subscription != NULL && args.is_all && !args.is_dry)
         command_fail(command, EXIT_USAGE,
                      "for a subscription text= needs --count, of at most %d",
-                     RUN_STEP_MESSAGES);
-    else if (args.word != NULL)
+                     TASK_STEP_MESSAGES);
+    else if (args.positional != NULL)
         redrive_one(command, &args, q);
     else if (((args.is_all && !has_text) || q->subscription != NULL) && !args.is_dry)
-        command_bulk_run(command, &args, RUN_REDRIVE);
+        command_bulk_task(command, &args, TASK_REDRIVE);
     else
-        command_bulk(command, &args, true, SWEEP_DEAD);
+        command_bulk(command, &args, true, BULK_STATE_DEAD);
 }
 
 static void
@@ -124,15 +124,15 @@ run_dlq_purge(struct command *command)
                            COMMAND_QUEUE | COMMAND_COUNT | COMMAND_FILTER | COMMAND_DRY,
                            &args))
         return;
-    if (args.word != NULL) {
-        command_fail(command, EXIT_USAGE, "'%s' cannot stand here", args.word);
+    if (args.positional != NULL) {
+        command_fail(command, EXIT_USAGE, "'%s' cannot stand here", args.positional);
         return;
     }
-    command_bulk(command, &args, false, SWEEP_DEAD);
+    command_bulk(command, &args, false, BULK_STATE_DEAD);
 }
 
 const struct command_info COMMANDS_DLQ[] = {
-    {"dlq", "redrive", COMMAND_BY_RIGHT, 1, 12, run_dlq_redrive,
+    {"dlq", "redrive", COMMAND_BY_PERMISSION, 1, 12, run_dlq_redrive,
      "dlq redrive ID|--all|--count N [--queue NAME] [--filter NAME=VALUE,...] "
      "[--dry-run] [--rate N] [--no-wait]"},
     {"dlq", "purge", COMMAND_AT_LEADER, 0, 8, run_dlq_purge,

@@ -22,7 +22,7 @@ run_key_list(struct command *command)
     json_array_begin(&w, "keys");
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n)) {
         const struct record_access *key =
-            &CONTAINER_OF(n, struct kept_access, in_access)->fields;
+            &CONTAINER_OF(n, struct stored_access, in_access)->fields;
         json_object_begin(&w, NULL);
         json_put_text(&w, "id", key->id);
         json_put_text(&w, "allow", key->rules);
@@ -90,11 +90,11 @@ run_key_create(struct command *command)
                         "'orders*:publish,consume' (more than once, too)";
     if (!command_read_args(command, COMMAND_ALLOW, &args))
         return;
-    if (args.word == NULL) {
+    if (args.positional == NULL) {
         command_fail(command, EXIT_USAGE, "which key? give it a name");
         return;
     }
-    struct record_access key = {.id = slice_from_text(args.word)};
+    struct record_access key = {.id = slice_from_text(args.positional)};
     if (args.allow != NULL)
         key.rules = slice_from_text(args.allow);
     if (args.allow == NULL || access_rules_parse(key.rules, &rules, &error) != ST_OK) {
@@ -104,7 +104,7 @@ run_key_create(struct command *command)
     if (access_find(s, key.id) != NULL) {
         command_fail(command, EXIT_EXISTS,
                      "there is a key '%s' already: 'key rotate' makes a new secret",
-                     args.word);
+                     args.positional);
         return;
     }
     set_key(command, &key, "");
@@ -115,7 +115,7 @@ static const struct record_access *
 find_key(struct command *command, const char *word)
 {
     const struct state *s = replica_state(command->node->replica);
-    const struct kept_access *kept =
+    const struct stored_access *kept =
         word == NULL ? NULL : access_find(s, slice_from_text(word));
     if (kept == NULL)
         command_fail(command, word == NULL ? EXIT_USAGE : EXIT_NOT_FOUND,
@@ -129,7 +129,7 @@ run_key_rotate(struct command *command)
     struct command_args args;
     if (!command_read_args(command, COMMAND_KEEP, &args))
         return;
-    const struct record_access *old = find_key(command, args.word);
+    const struct record_access *old = find_key(command, args.positional);
     if (old == NULL)
         return;
     struct record_access key = {.id = old->id, .rules = old->rules};

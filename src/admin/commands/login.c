@@ -134,8 +134,8 @@ run_login_rotate(struct command *command)
         return;
     }
     while (role < ROLE_COUNT &&
-           (args.word == NULL ||
-            strcmp(args.word, command_role_name((enum login_role)role)) != 0))
+           (args.positional == NULL ||
+            strcmp(args.positional, command_role_name((enum login_role)role)) != 0))
         role++;
     if (role == ROLE_COUNT) {
         command_fail(command, EXIT_USAGE,

@@ -124,10 +124,10 @@ state_word(enum rlog_change_state state)
 }
 
 static void
-say_change(struct command *command,
-           const struct rlog_status *s,
-           const struct rlog_change *change,
-           enum rlog_change_state state)
+print_change(struct command *command,
+             const struct rlog_status *s,
+             const struct rlog_change *change,
+             enum rlog_change_state state)
 {
     const struct rlog_peer_status *p = find_peer(s, change->id);
     bool is_connected = p != NULL && p->is_connected;
@@ -146,9 +146,9 @@ say_change(struct command *command,
     json_object_end(&w);
     if (state == RLOG_CHANGE_DONE)
         bytes_printf(&command->text, "node %llu is %s", (unsigned long long)change->id,
-                     change->wish == RLOG_WISH_GONE      ? "no member"
-                     : change->wish == RLOG_WISH_STANDBY ? "a member"
-                                                         : "a voter");
+                     change->target == RLOG_TARGET_REMOVED   ? "no member"
+                     : change->target == RLOG_TARGET_STANDBY ? "a member"
+                                                             : "a voter");
     else
         bytes_printf(&command->text, "node %llu: %s", (unsigned long long)change->id,
                      rlog_change_name(state));
@@ -162,7 +162,7 @@ refuse_change(struct command *command,
 {
     unsigned long long id = (unsigned long long)change->id;
     bool is_member = rlog_members_find(now, change->id) != NULL;
-    if (change->wish == RLOG_WISH_GONE)
+    if (change->target == RLOG_TARGET_REMOVED)
         command_fail(command, EXIT_REFUSED, "node %llu is the last voter", id);
     else if (!is_member && change->address == NULL)
         command_fail(command, EXIT_USAGE,
@@ -207,7 +207,7 @@ take_step(struct command *command, const struct rlog_change *change)
                       (unsigned long long)change->id, (unsigned long long)index,
                       (unsigned)next.count);
     }
-    say_change(command, &s, change, state);
+    print_change(command, &s, change, state);
 }
 
 /* It goes into lists and log lines, and is dialled. */
@@ -226,19 +226,19 @@ is_address(const char *text)
 static void
 run_add(struct command *command)
 {
-    struct rlog_change change = {.wish = RLOG_WISH_VOTER};
-    bool is_good = command_parse_id(command->argv[2], &change.id);
-    for (size_t i = 3; i < command->argc && is_good; i++) {
+    struct rlog_change change = {.target = RLOG_TARGET_VOTER};
+    bool is_valid = command_parse_id(command->argv[2], &change.id);
+    for (size_t i = 3; i < command->argc && is_valid; i++) {
         if (strcmp(command->argv[i], "--stand-by") == 0)
-            change.wish = RLOG_WISH_STANDBY;
+            change.target = RLOG_TARGET_STANDBY;
         else if (strcmp(command->argv[i], "--no-wait") == 0)
             continue; /* holdfastctl's: the node never waits */
         else if (i == 3 && is_address(command->argv[i]))
             change.address = command->argv[i];
         else
-            is_good = false;
+            is_valid = false;
     }
-    if (is_good)
+    if (is_valid)
         take_step(command, &change);
     else
         command_fail(command, EXIT_USAGE,
@@ -248,7 +248,7 @@ run_add(struct command *command)
 static void
 run_remove(struct command *command)
 {
-    struct rlog_change change = {.wish = RLOG_WISH_GONE};
+    struct rlog_change change = {.target = RLOG_TARGET_REMOVED};
     if (!command_parse_id(command->argv[2], &change.id)) {
         command_fail(command, EXIT_USAGE, "usage: cluster remove ID");
         return;
@@ -258,16 +258,16 @@ run_remove(struct command *command)
 }
 
 bool
-members_answer_removed(struct command *command)
+members_reply_removed(struct command *command)
 {
-    struct rlog_change change = {.wish = RLOG_WISH_GONE};
+    struct rlog_change change = {.target = RLOG_TARGET_REMOVED};
     const struct rlog_status nobody = {.id = 0};
     if (command->argc <= 2 || strcmp(command->argv[0], "cluster") != 0 ||
         strcmp(command->argv[1], "remove") != 0 ||
         !command_parse_id(command->argv[2], &change.id) ||
         change.id != command->node->config->node_id)
         return false;
-    say_change(command, &nobody, &change, RLOG_CHANGE_DONE);
+    print_change(command, &nobody, &change, RLOG_CHANGE_DONE);
     return true;
 }
 

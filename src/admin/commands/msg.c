@@ -17,21 +17,24 @@ run_msg_purge(struct command *command)
                                COMMAND_FILTER | COMMAND_DRY,
                            &args))
         return;
-    if (args.word != NULL) {
-        command_fail(command, EXIT_USAGE, "'%s' cannot stand here", args.word);
+    if (args.positional != NULL) {
+        command_fail(command, EXIT_USAGE, "'%s' cannot stand here", args.positional);
         return;
     }
     command_bulk(command, &args, false,
-                 args.is_all ? SWEEP_WAITING | SWEEP_HELD : SWEEP_WAITING);
+                 args.is_all ? BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT
+                             : BULK_STATE_WAITING);
 }
 
 static void
-put_event(struct command *command, struct json_writer *w, const struct story_event *e)
+put_event(struct command *command,
+          struct json_writer *w,
+          const struct history_report_event *e)
 {
     char time[COMMAND_TIME_BYTES] = "-";
     if (e->at_ms != 0)
         command_time(e->at_ms, time);
-    story_put_event(w, e);
+    message_history_put_event(w, e);
     bytes_printf(&command->text, "\n%-24s  %s", time, e->name);
     if (e->reason[0] != '\0')
         bytes_printf(&command->text, " (%s)", e->reason);
@@ -40,40 +43,42 @@ put_event(struct command *command, struct json_writer *w, const struct story_eve
 }
 
 static void
-put_story(struct command *command,
-          const struct queue *q,
-          const struct message_story *story)
+put_history_report(struct command *command,
+                   const struct queue *q,
+                   const struct history_report *history_report)
 {
     char id[UUID_TEXT_SIZE + 1] = {0};
     struct json_writer w;
-    uuid_format(&story->id, id);
+    uuid_format(&history_report->id, id);
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     json_put_string(&w, "queue", q->name);
     json_put_string(&w, "id", id);
-    json_put_string(&w, "state", story->place);
-    json_put_u64(&w, "deliveries", story->deliveries);
-    json_put_u64(&w, "dropped", story->dropped);
+    json_put_string(&w, "state", history_report->state);
+    json_put_u64(&w, "deliveries", history_report->deliveries);
+    json_put_u64(&w, "dropped", history_report->dropped);
     json_array_begin(&w, "events");
     bytes_printf(&command->text, "message %s in queue %s: %s, deliveries %u", id,
-                 q->name, story->place, story->deliveries);
-    for (uint32_t i = 0; i < story->count; i++) {
-        put_event(command, &w, &story->events[i]);
-        if (story->dropped > 0 && i == TRAIL_FIRST)
+                 q->name, history_report->state, history_report->deliveries);
+    for (uint32_t i = 0; i < history_report->count; i++) {
+        put_event(command, &w, &history_report->events[i]);
+        if (history_report->dropped > 0 && i == MSG_HISTORY_FIRST)
             bytes_printf(&command->text, "\n%-24s  (%u events are not kept)", "...",
-                         story->dropped);
+                         history_report->dropped);
     }
     json_array_end(&w);
-    if (story->lease_until_ms != 0) {
+    if (history_report->lease_until_ms != 0) {
         char time[COMMAND_TIME_BYTES];
-        command_time(story->lease_until_ms, time);
-        json_put_u64(&w, "lease_until_ms", story->lease_until_ms);
+        command_time(history_report->lease_until_ms, time);
+        json_put_u64(&w, "lease_until_ms", history_report->lease_until_ms);
         bytes_printf(&command->text, "\n%-24s  the lease will end", time);
     }
-    if (story->text_size > 0) {
-        json_put_text(&w, "text", slice_of(story->text, story->text_size));
-        bytes_printf(&command->text, "\nlast reason given: %.*s", (int)story->text_size,
-                     (const char *)story->text);
+    if (history_report->text_size > 0) {
+        json_put_text(&w, "text",
+                      slice_of(history_report->text, history_report->text_size));
+        bytes_printf(&command->text, "\nlast reason given: %.*s",
+                     (int)history_report->text_size,
+                     (const char *)history_report->text);
     }
     json_object_end(&w);
 }
@@ -84,24 +89,25 @@ run_msg_history(struct command *command)
     struct broker *b = replica_broker(command->node->replica);
     struct command_args args;
     struct uuid id;
-    struct message_story story;
+    struct history_report history_report;
     if (!command_read_args(command, COMMAND_QUEUE, &args))
         return;
-    if (args.word == NULL || !command_read_id(args.word, &id)) {
+    if (args.positional == NULL || !command_read_id(args.positional, &id)) {
         command_fail(command, EXIT_USAGE, "the id of a message is wanted");
         return;
     }
     const struct queue *q = command_find_queue(command, &args);
     if (q == NULL)
         return;
-    const struct message *m = story_find(replica_state(command->node->replica), q, &id);
+    const struct message *m =
+        message_history_find(replica_state(command->node->replica), q, &id);
     if (m == NULL) {
         command_fail(command, EXIT_NOT_FOUND, "there is no message %s in queue %s",
-                     args.word, q->name);
+                     args.positional, q->name);
         return;
     }
-    message_story(q, m, broker_cluster_time_ms(b), &story);
-    put_story(command, q, &story);
+    message_history_report(q, m, broker_cluster_time_ms(b), &history_report);
+    put_history_report(command, q, &history_report);
     command_wait_batch(command, broker_barrier(b)); /* this node still leads */
 }
 
@@ -113,11 +119,11 @@ run_msg_move(struct command *command)
     struct command_args args;
     if (!command_read_args(command, options, &args))
         return;
-    if (args.word != NULL)
-        command_fail(command, EXIT_USAGE, "'%s' cannot stand here", args.word);
+    if (args.positional != NULL)
+        command_fail(command, EXIT_USAGE, "'%s' cannot stand here", args.positional);
     else if (args.to == NULL ||
              caller_needs(command, ACCESS_PUBLISH | ACCESS_MANAGE, args.to))
-        command_bulk_run(command, &args, RUN_MOVE);
+        command_bulk_task(command, &args, TASK_MOVE);
 }
 
 const struct command_info COMMANDS_MSG[] = {

@@ -9,7 +9,7 @@
 
 /* An answer goes from node to node in one frame: the settings of more queues are left to
  * queue show. */
-#define SETTINGS_LISTED_MOST 1000
+#define SETTINGS_LISTED_MAX 1000
 
 static void
 put_queue(struct json_writer *w, const struct command *command, const struct queue *q)
@@ -62,13 +62,13 @@ run_queue_list(struct command *command)
             continue;
         json_object_begin(&w, NULL);
         put_queue(&w, command, q);
-        if (s->queue_count <= SETTINGS_LISTED_MOST)
+        if (s->queue_count <= SETTINGS_LISTED_MAX)
             put_settings(&w, command, q);
         json_object_end(&w);
         bytes_printf(&command->text, "%s%-24s %10llu messages %8llu held %8llu dead",
                      command->text.size > 0 ? "\n" : "", q->name,
                      (unsigned long long)q->counts.messages,
-                     (unsigned long long)q->counts.held,
+                     (unsigned long long)q->counts.in_flight,
                      (unsigned long long)dead_letters_count(s, q));
     }
     json_array_end(&w);
@@ -85,7 +85,7 @@ describe_counts(struct command *command, const struct queue *q)
                  "\nmessages %llu, held %llu, dead letters %llu, memory %llu bytes"
                  "\nheld under a lease %llu, waiting polls %llu",
                  (unsigned long long)q->counts.messages,
-                 (unsigned long long)q->counts.held,
+                 (unsigned long long)q->counts.in_flight,
                  (unsigned long long)dead_letters_count(
                      replica_state(command->node->replica), q),
                  (unsigned long long)q->counts.memory_bytes,
@@ -121,7 +121,7 @@ run_show(struct command *command)
         if (command_has_setting(kind, id))
             bytes_printf(&command->text, "\n%-28s %s", setting_info(id)->name, value);
     }
-    command_answer_look(command);
+    command_reply_query(command);
 }
 
 static void
@@ -159,11 +159,11 @@ const struct command_info COMMANDS_QUEUE[] = {
     {"queue", "list", COMMAND_AT_LEADER, 0, 0, run_queue_list, "queue list"},
     {"queue", "show", COMMAND_AT_LEADER, 1, 1, run_show, "queue show NAME"},
     {"queue", "delete", COMMAND_AT_LEADER, 1, 1, run_delete, "queue delete NAME"},
-    {"topic", "show", COMMAND_BY_RIGHT, 1, 1, run_show, "topic show NAME"},
-    {"topic", "delete", COMMAND_BY_RIGHT, 1, 1, run_delete, "topic delete NAME"},
-    {"subscription", "show", COMMAND_BY_RIGHT, 1, 1, run_show,
+    {"topic", "show", COMMAND_BY_PERMISSION, 1, 1, run_show, "topic show NAME"},
+    {"topic", "delete", COMMAND_BY_PERMISSION, 1, 1, run_delete, "topic delete NAME"},
+    {"subscription", "show", COMMAND_BY_PERMISSION, 1, 1, run_show,
      "subscription show NAME"},
-    {"subscription", "delete", COMMAND_BY_RIGHT, 1, 1, run_delete,
+    {"subscription", "delete", COMMAND_BY_PERMISSION, 1, 1, run_delete,
      "subscription delete NAME"},
     {.noun = NULL},
 };

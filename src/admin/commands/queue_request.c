@@ -14,7 +14,7 @@
 static struct request *
 parse(struct slice text)
 {
-    struct speaker speaker = {.role = ROLE_ADMIN, .type = QUEUE_DISTRIBUTE};
+    struct request_source speaker = {.role = ROLE_ADMIN, .type = QUEUE_DISTRIBUTE};
     struct request_parser *parser = request_parser_new();
     struct request *r = request_parse(parser, &speaker, true, text);
     request_parser_free(parser);
@@ -23,10 +23,10 @@ parse(struct slice text)
 
 /* One of them is enough. */
 static uint8_t
-rights_for(const struct request *r)
+permissions_for(const struct request *r)
 {
-    return r->parcel.kind == PARCEL_ADMIN ? rights_needed_for(r->admin->command)
-                                          : ACCESS_TO_SEE;
+    return r->rpc.kind == RPC_ADMIN ? authz_needed_for(r->admin->command)
+                                    : ACCESS_TO_SEE;
 }
 
 /* NULL: the command has failed and is gone. */
@@ -49,21 +49,21 @@ run_ask(struct command *command)
     struct command_args args;
     if (!command_read_args(command, COMMAND_QUEUE, &args))
         return;
-    struct slice text = slice_from_text(args.word != NULL ? args.word : "");
+    struct slice text = slice_from_text(args.positional != NULL ? args.positional : "");
     struct request *r = parse(text);
     if (r == NULL) {
         command_fail_status(command, ST_NOMEM, "");
         return;
     }
-    command->queue_rights = rights_for(r);
+    command->queue_permissions = permissions_for(r);
     const struct queue *q = find_queue(command, &args, text.size);
     if (q == NULL) {
-        parcel_free(&r->parcel);
+        rpc_free(&r->rpc);
         return;
     }
-    r->parcel.conn = command_wait_reply(command);
-    enum status st =
-        broker_ask(replica_broker(command->node->replica), slice_from_text(q->name), r);
+    r->rpc.conn = command_wait_reply(command);
+    enum status st = broker_admin_request(replica_broker(command->node->replica),
+                                          slice_from_text(q->name), r);
     if (st != ST_OK)
         command_fail_status(command, st, "there is no such queue");
 }
@@ -79,7 +79,7 @@ run_events(struct command *command)
         command_fail_status(command, ST_NOMEM, "");
         return;
     }
-    if (r->code != 0 || r->parcel.kind != PARCEL_ADMIN || r->admin->events.list == 0) {
+    if (r->code != 0 || r->rpc.kind != RPC_ADMIN || r->admin->events.list == 0) {
         command_fail(command, EXIT_USAGE, "%s",
                      failure_text(r->code != 0 ? r->code : FAILURE_COMMAND));
     } else {
@@ -92,10 +92,10 @@ run_events(struct command *command)
         json_object_end(&w);
         command_wait_batch(command, broker_barrier(b));
     }
-    parcel_free(&r->parcel);
+    rpc_free(&r->rpc);
 }
 
-const struct command_info COMMANDS_ADMIN[] = {
+const struct command_info COMMANDS_QUEUE_REQUEST[] = {
     {"admin", "ask", COMMAND_AT_LEADER, 1, 3, run_ask,
      "admin ask REQUEST [--queue NAME]"},
     {"admin", "events", COMMAND_AT_LEADER, 1, 1, run_events, "admin events REQUEST"},

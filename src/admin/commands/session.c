@@ -6,7 +6,7 @@
 #include "base/json.h"
 #include "broker/operate.h"
 
-#define SESSIONS_MOST 20000 /* in one answer, which has LIMIT_CONTROL_LINE_BYTES */
+#define SESSIONS_MAX 20000 /* in one answer, which has LIMIT_CONTROL_LINE_BYTES */
 
 static void
 put_session(struct command *command, struct json_writer *w, const struct session *x)
@@ -22,23 +22,23 @@ put_session(struct command *command, struct json_writer *w, const struct session
     json_put_string(w, "kind", kind);
     json_put_string(w, "state", is_live ? "connected" : "saved");
     json_put_u64(w, "since_ms", since_ms);
-    json_put_u64(w, "held", x->held_count);
+    json_put_u64(w, "held", x->unacked_count);
     json_put_u64(w, "capacity", x->capacity);
     json_object_end(w);
     bytes_printf(&command->text, "%s%-24s %8llu  %-7s  %-9s since %s  holds %u of %u",
                  command->text.size > 0 ? "\n" : "", x->queue->name,
                  (unsigned long long)x->number, kind, is_live ? "connected" : "saved",
-                 since, x->held_count, x->capacity);
+                 since, x->unacked_count, x->capacity);
 }
 
 static void
 list_of_queue(struct command *command, struct json_writer *w, const struct queue *q)
 {
-    uint32_t left = SESSIONS_MOST;
-    struct tree_node *n = tree_first(&q->line);
+    uint32_t left = SESSIONS_MAX;
+    struct tree_node *n = tree_first(&q->session_order);
     for (; n != NULL && left > 0 && command->json.size < LIMIT_CONTROL_LINE_BYTES / 4;
          n = tree_next(n), left--)
-        put_session(command, w, CONTAINER_OF(n, struct session, in_line));
+        put_session(command, w, CONTAINER_OF(n, struct session, in_session_order));
     if (n != NULL)
         bytes_printf(&command->text, "\n... and more in queue %s", q->name);
 }
@@ -58,7 +58,7 @@ run_session_end(struct command *command)
     struct json_writer w;
     if (!command_read_args(command, COMMAND_QUEUE, &args))
         return;
-    if (args.word == NULL || !command_read_number(args.word, &number)) {
+    if (args.positional == NULL || !command_read_number(args.positional, &number)) {
         command_fail(command, EXIT_USAGE,
                      "the number of a session is wanted: see 'session list'");
         return;
@@ -67,7 +67,7 @@ run_session_end(struct command *command)
     if (q == NULL)
         return;
     const struct session *x = queue_session_by_number(q, number);
-    uint32_t held = x == NULL ? 0 : x->held_count;
+    uint32_t held = x == NULL ? 0 : x->unacked_count;
     enum status st = broker_end_session(replica_broker(command->node->replica),
                                         slice_from_text(q->name), number, &batch);
     if (st != ST_OK) {

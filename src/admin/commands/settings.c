@@ -16,7 +16,7 @@
 #define OF_ARCHIVES     (BIT(ARCHIVE_DAYS) | BIT(ARCHIVE_MAX_BYTES))
 #define OF_DAYS         (BIT(MAX_REPLAYS_PER_DAY) | BIT(MAX_REDRIVES_PER_DAY))
 /* They would part a subscription from its dead letters or its topic. */
-#define OF_PLAIN_QUEUES (BIT(DEAD_LETTERS_TO) | BIT(DELETE_UNUSED_SECS))
+#define OF_PLAIN_QUEUES (BIT(DEAD_LETTER_QUEUE) | BIT(DELETE_UNUSED_SECS))
 #define OF_CONNECTIONS                                                                 \
     (BIT(MAX_WS_MSG_LEN) | BIT(NO_REPLY_TIMEOUT_SECS) | BIT(MAX_TASKS) |               \
      BIT(MAX_WRITE_QUEUE_BYTES) | BIT(MESSAGE_TIMEOUT_SECS))
@@ -45,8 +45,8 @@ command_format_setting(const struct state *s,
                        uint64_t value,
                        char ret_text[COMMAND_SETTING_BYTES])
 {
-    struct slice word = setting_word(id, value);
-    if (id == SETTING_DEAD_LETTERS_TO) {
+    struct slice word = setting_value_name(id, value);
+    if (id == SETTING_DEAD_LETTER_QUEUE) {
         const struct queue *q = state_queue(s, (uint32_t)value);
         (void)snprintf(ret_text, COMMAND_SETTING_BYTES, "%s", q == NULL ? "" : q->name);
     } else if (word.size > 0) {
@@ -66,7 +66,7 @@ command_put_setting(struct json_writer *w,
 {
     char text[COMMAND_SETTING_BYTES];
     command_format_setting(s, id, value, text);
-    if (id == SETTING_DEAD_LETTERS_TO || setting_word(id, value).size > 0)
+    if (id == SETTING_DEAD_LETTER_QUEUE || setting_value_name(id, value).size > 0)
         json_put_string(w, setting_info(id)->name, text);
     else
         json_put_u64(w, setting_info(id)->name, value);
@@ -109,7 +109,7 @@ read_value(struct command *command,
            uint64_t *ret_value)
 {
     char range[SETTING_RANGE_BYTES];
-    if (id == SETTING_DEAD_LETTERS_TO)
+    if (id == SETTING_DEAD_LETTER_QUEUE)
         return read_target(command, text, ret_value);
     if (setting_parse(id, slice_from_text(text), ret_value) == ST_OK)
         return true;
@@ -178,7 +178,7 @@ command_read_filter(struct command *command,
 {
     if (copy_given(args->kinds, filter->kinds, sizeof filter->kinds) &&
         copy_given(args->prefix, filter->prefix, sizeof filter->prefix) &&
-        filter_is_good(filter))
+        filter_is_valid(filter))
         return true;
     command_refuse(
         command, FAILURE_TOPIC_FILTER,
@@ -276,13 +276,14 @@ describe(struct command *command,
 
 /* How much of the nodes a name may use is for who makes names, and how often a
  * subscription may ask for runs is for who has its topic. */
-struct setting_right
-command_setting_right(const struct queue *q, enum setting_id id)
+struct setting_permission
+command_setting_permission(const struct queue *q, enum setting_id id)
 {
     bool is_quota = id == SETTING_ARCHIVE_MAX_BYTES ||
-                    (id < SETTING_MANUAL_COUNT && !setting_info(id)->is_writable);
+                    (id < SETTING_BASE_COUNT && !setting_info(id)->is_writable);
     const struct queue *owner = (OF_DAYS >> id & 1) != 0 ? q->subscription->topic : q;
-    return (struct setting_right){is_quota ? ACCESS_ADMIN : ACCESS_TO_SET, owner->name};
+    return (struct setting_permission){is_quota ? ACCESS_ADMIN : ACCESS_TO_SET,
+                                       owner->name};
 }
 
 /* The settings go first: a filter that was read is not refused. */
@@ -304,7 +305,7 @@ change(struct command *command,
     else if (code != 0)
         command_fail_code(command, code);
     else
-        command_answer(command);
+        command_reply(command);
 }
 
 static void
@@ -316,13 +317,14 @@ run_change(struct command *command)
     struct record_settings_set set;
     if (!command_read_args(command, options | COMMAND_SETTINGS, &args))
         return;
-    const struct queue *q = command_find(command, noun, args.word);
+    const struct queue *q = command_find(command, noun, args.positional);
     if (q == NULL ||
         !command_read_settings(command, &args, command_kind_of(command, q), &set))
         return;
     for (uint32_t i = 0; i < set.count; i++) {
-        struct setting_right needed = command_setting_right(q, set.items[i].id);
-        if (!caller_needs(command, needed.rights, needed.name))
+        struct setting_permission needed =
+            command_setting_permission(q, set.items[i].id);
+        if (!caller_needs(command, needed.permissions, needed.name))
             return;
     }
     if (args.kinds == NULL && args.prefix == NULL) {
@@ -338,9 +340,9 @@ run_change(struct command *command)
 const struct command_info COMMANDS_SETTINGS[] = {
     {"queue", "set", COMMAND_AT_LEADER, 2, 1 + SETTING_COUNT, run_change,
      "queue set NAME SETTING=VALUE..."},
-    {"topic", "set", COMMAND_BY_RIGHT, 2, 1 + SETTING_COUNT, run_change,
+    {"topic", "set", COMMAND_BY_PERMISSION, 2, 1 + SETTING_COUNT, run_change,
      "topic set NAME SETTING=VALUE..."},
-    {"subscription", "set", COMMAND_BY_RIGHT, 2, 5 + SETTING_COUNT, run_change,
+    {"subscription", "set", COMMAND_BY_PERMISSION, 2, 5 + SETTING_COUNT, run_change,
      "subscription set NAME [SETTING=VALUE...] [--kinds KIND,...] [--prefix PATH]"},
     {.noun = NULL},
 };

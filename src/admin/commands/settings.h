@@ -7,11 +7,12 @@
 /* Whether the setting means anything for that kind. */
 bool command_has_setting(enum queue_kind kind, enum setting_id id);
 /* Changing a setting that q has needs one of these rights on that name. */
-struct setting_right {
-    uint8_t rights;
+struct setting_permission {
+    uint8_t permissions;
     const char *name;
 };
-struct setting_right command_setting_right(const struct queue *q, enum setting_id id);
+struct setting_permission command_setting_permission(const struct queue *q,
+                                                     enum setting_id id);
 /* Those of args: each one of that kind, at most once and in its range. False: the command
  * has failed and is gone. */
 bool command_read_settings(struct command *command,

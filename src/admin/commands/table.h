@@ -9,28 +9,28 @@
 
 extern const struct command_group COMMAND_GROUPS[];
 
-extern const struct command_info COMMANDS_ADMIN[];
+extern const struct command_info COMMANDS_QUEUE_REQUEST[];
 extern const struct command_info COMMANDS_ARCHIVE[];
 extern const struct command_info COMMANDS_SCAN[];
 extern const struct command_info COMMANDS_BACKUP[];
 extern const struct command_info COMMANDS_CLUSTER[];
 extern const struct command_info COMMANDS_CREATE[];
 extern const struct command_info COMMANDS_DLQ[];
-extern const struct command_info COMMANDS_INSIGHT[];
+extern const struct command_info COMMANDS_DIAGNOSTICS[];
 extern const struct command_info COMMANDS_KEY[];
 extern const struct command_info COMMANDS_LOGIN[];
 extern const struct command_info COMMANDS_MEMBERS[];
 extern const struct command_info COMMANDS_MSG[];
 extern const struct command_info COMMANDS_QUEUE[];
-extern const struct command_info COMMANDS_RUN[];
+extern const struct command_info COMMANDS_TASK[];
 extern const struct command_info COMMANDS_SESSION[];
 extern const struct command_info COMMANDS_SETTINGS[];
 extern const struct command_info COMMANDS_TOPIC[];
 
 /* These functions are hooks of the groups. See struct command_group. */
-void insight_turn(struct node *n, uint64_t now_ms);
-void backup_turn(struct node *n, uint64_t now_ms);
+void diagnostics_tick(struct node *n, uint64_t now_ms);
+void backup_tick(struct node *n, uint64_t now_ms);
 void backup_stop(struct node *n);
-bool members_answer_removed(struct command *command);
+bool members_reply_removed(struct command *command);
 
 #endif

@@ -6,15 +6,15 @@
 #include "broker/task.h"
 
 /* An object under that key (NULL in an array), and a line of text. */
-void command_put_run(struct command *command,
-                     struct json_writer *w,
-                     const char *key,
-                     const struct queue *q,
-                     const struct queue_run *run);
-/* Answers with the new run, or fails, by what broker_start_run() gave. */
-void command_answer_start(struct command *command,
-                          const struct queue *q,
-                          const struct run_spec *spec,
-                          unsigned code);
+void command_put_task(struct command *command,
+                      struct json_writer *w,
+                      const char *key,
+                      const struct queue *q,
+                      const struct queue_task *task);
+/* Answers with the new run, or fails, by what broker_start_task() gave. */
+void command_reply_start(struct command *command,
+                         const struct queue *q,
+                         const struct task_spec *spec,
+                         unsigned code);
 
 #endif

@@ -89,13 +89,13 @@ static void
 show_latest(struct command *command,
             struct json_writer *w,
             const struct queue *q,
-            enum run_kind kind)
+            enum task_kind kind)
 {
-    const struct queue_run *run;
-    for (uint32_t age = 0; (run = run_by_age(q, age)) != NULL; age++) {
-        if (run->kind != kind)
+    const struct queue_task *task;
+    for (uint32_t age = 0; (task = task_by_age(q, age)) != NULL; age++) {
+        if (task->kind != kind)
             continue;
-        command_put_run(command, w, run_kind_name(kind), q, run);
+        command_put_task(command, w, task_kind_name(kind), q, task);
         return;
     }
 }
@@ -122,8 +122,8 @@ command_show_subscription(struct command *command,
         f->filter.prefix[0] != '\0' ? f->filter.prefix : "(none)",
         subscription_state_name(sub), (unsigned long long)subscription_lag(sub),
         (unsigned long long)f->missed, replays, redrives);
-    show_latest(command, w, q, RUN_REPLAY);
-    show_latest(command, w, q, RUN_REDRIVE);
+    show_latest(command, w, q, TASK_REPLAY);
+    show_latest(command, w, q, TASK_REDRIVE);
 }
 
 static void
@@ -166,7 +166,7 @@ run_pause_or_resume(struct command *command)
     bytes_printf(&command->text, "subscription %s is %s; its lag is %llu", q->name,
                  is_pause ? "paused" : "resumed",
                  (unsigned long long)subscription_lag(q->subscription));
-    command_answer(command);
+    command_reply(command);
 }
 
 /* --- Replays --- */
@@ -196,7 +196,8 @@ static void
 run_replay_start(struct command *command)
 {
     unsigned options = COMMAND_SUBSCRIPTION | COMMAND_FROM | COMMAND_TO | COMMAND_KEY |
-                       COMMAND_RATE | COMMAND_DRY | COMMAND_NO_WAIT | COMMAND_NO_WORD;
+                       COMMAND_RATE | COMMAND_DRY | COMMAND_NO_WAIT |
+                       COMMAND_NO_POSITIONAL;
     struct command_args args;
     if (!command_read_args(command, options, &args))
         return;
@@ -207,8 +208,8 @@ run_replay_start(struct command *command)
                      name == NULL ? "subscription NAME" : "from TIME");
         return;
     }
-    struct run_spec spec = {
-        .kind = args.is_dry ? RUN_DRY_REPLAY : RUN_REPLAY,
+    struct task_spec spec = {
+        .kind = args.is_dry ? TASK_DRY_REPLAY : TASK_REPLAY,
         .rate = args.rate,
         .key = slice_from_text(args.key != NULL ? args.key : ""),
     };
@@ -217,23 +218,23 @@ run_replay_start(struct command *command)
         !command_read_time(command, args.from, &spec.from_ms) ||
         !command_read_time(command, args.to, &spec.before_ms))
         return;
-    unsigned code = broker_start_run(replica_broker(command->node->replica), q, &spec);
+    unsigned code = broker_start_task(replica_broker(command->node->replica), q, &spec);
     if (code == FAILURE_RANGE)
         command_refuse_range(command, q->subscription->topic, spec.from_ms,
                              spec.before_ms);
     else
-        command_answer_start(command, q, &spec, code);
+        command_reply_start(command, q, &spec, code);
 }
 
 const struct command_info COMMANDS_TOPIC[] = {
-    {"topic", "list", COMMAND_BY_RIGHT, 0, 0, run_topic_list, "topic list"},
-    {"subscription", "list", COMMAND_BY_RIGHT, 0, 2, run_subscription_list,
+    {"topic", "list", COMMAND_BY_PERMISSION, 0, 0, run_topic_list, "topic list"},
+    {"subscription", "list", COMMAND_BY_PERMISSION, 0, 2, run_subscription_list,
      "subscription list [--topic NAME]"},
-    {"subscription", "pause", COMMAND_BY_RIGHT, 1, 1, run_pause_or_resume,
+    {"subscription", "pause", COMMAND_BY_PERMISSION, 1, 1, run_pause_or_resume,
      "subscription pause NAME"},
-    {"subscription", "resume", COMMAND_BY_RIGHT, 1, 1, run_pause_or_resume,
+    {"subscription", "resume", COMMAND_BY_PERMISSION, 1, 1, run_pause_or_resume,
      "subscription resume NAME"},
-    {"replay", "start", COMMAND_BY_RIGHT, 0, 12, run_replay_start,
+    {"replay", "start", COMMAND_BY_PERMISSION, 0, 12, run_replay_start,
      "replay start --subscription NAME --from TIME [--to TIME] [--key KEY] [--rate N] "
      "[--dry-run] [--no-wait]"},
     {.noun = NULL},

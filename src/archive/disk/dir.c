@@ -137,15 +137,15 @@ write_all(int fd, struct slice bytes, size_t offset)
 static size_t
 write_pages(int fd, struct slice bytes, size_t offset)
 {
-    size_t head = -offset % ARCHIVE_PAGE_BYTES;
+    size_t header = -offset % ARCHIVE_PAGE_BYTES;
     if (bytes.size < DIRECT_BYTES ||
         ((uintptr_t)bytes.data - offset) % ARCHIVE_PAGE_BYTES != 0)
         return 0;
-    size_t done = write_all(fd, slice_of(bytes.data, head), offset);
-    if (done < head || fcntl(fd, F_SETFL, O_DIRECT) != 0)
+    size_t done = write_all(fd, slice_of(bytes.data, header), offset);
+    if (done < header || fcntl(fd, F_SETFL, O_DIRECT) != 0)
         return done;
-    size_t size = (bytes.size - head) / ARCHIVE_PAGE_BYTES * ARCHIVE_PAGE_BYTES;
-    done += write_all(fd, slice_of(bytes.data + head, size), offset + head);
+    size_t size = (bytes.size - header) / ARCHIVE_PAGE_BYTES * ARCHIVE_PAGE_BYTES;
+    done += write_all(fd, slice_of(bytes.data + header, size), offset + header);
     (void)fcntl(fd, F_SETFL, 0);
     return done;
 }
@@ -154,10 +154,10 @@ static enum status
 write_file(void *ctx, struct segment_name name, uint32_t offset, struct slice bytes)
 {
     struct path path;
-    struct path folder;
+    struct path dir;
     size_t done = 0;
     int fd = open_file(path_of(&path, ctx, &name), O_WRONLY | O_CREAT);
-    if (fd < 0 && errno == ENOENT && mkdir(path_of(&folder, ctx, NULL), 0700) == 0)
+    if (fd < 0 && errno == ENOENT && mkdir(path_of(&dir, ctx, NULL), 0700) == 0)
         fd = open_file(path.text, O_WRONLY | O_CREAT);
     bool is_cached = true;
     if (fd >= 0) {
@@ -218,37 +218,37 @@ sync_names(void *ctx)
 }
 
 /* The folder may be a file system of its own. */
-static struct archive_room
-room_of(void *ctx)
+static struct archive_space
+space_of(void *ctx)
 {
     struct path path;
     struct statvfs s;
     if (statvfs(path_of(&path, ctx, NULL), &s) != 0 && statvfs(ctx, &s) != 0)
-        return (struct archive_room){0, 0};
-    return (struct archive_room){
+        return (struct archive_space){0, 0};
+    return (struct archive_space){
         .total_bytes = (uint64_t)s.f_blocks * s.f_frsize,
         .free_bytes = (uint64_t)(geteuid() == 0 ? s.f_bfree : s.f_bavail) * s.f_frsize,
     };
 }
 
 struct archive_files
-archive_folder(const char *data_dir)
+archive_dir(const char *data_dir)
 {
     return (struct archive_files){
         .list = list_files,
         .size = size_of,
         .read = read_file,
         .write = write_file,
-        .cut = cut_file,
+        .truncate = cut_file,
         .sync = sync_file,
         .sync_names = sync_names,
-        .room = room_of,
+        .space = space_of,
         .ctx = (void *)(uintptr_t)data_dir,
     };
 }
 
 bool
-archive_folder_exists(const char *data_dir)
+archive_dir_exists(const char *data_dir)
 {
     struct path path;
     return access(path_of(&path, data_dir, NULL), F_OK) == 0;

@@ -10,7 +10,7 @@
 #include "archive/files.h"
 
 /* Borrows data_dir for as long as the table is used. */
-struct archive_files archive_folder(const char *data_dir);
-bool archive_folder_exists(const char *data_dir);
+struct archive_files archive_dir(const char *data_dir);
+bool archive_dir_exists(const char *data_dir);
 
 #endif

@@ -24,25 +24,25 @@ struct archive_thread {
     struct mailbox jobs;
     struct mailbox done;
     atomic_bool is_stopping;
-    void (*bell_cb)(void *ctx);
-    void *bell_ctx;
+    void (*wakeup_cb)(void *ctx);
+    void *wakeup_ctx;
 };
 
 /* True: the box was empty. */
 static bool
 put(struct mailbox *box, struct archive_job *job)
 {
-    struct mail_chain chain = {0};
-    mail_chain_add(&chain, &job->mail);
+    struct mail_list chain = {0};
+    mail_list_add(&chain, &job->mail);
     return mailbox_put(box, &chain);
 }
 
 static void
-give_cb(void *ctx, struct archive_job *job)
+return_cb(void *ctx, struct archive_job *job)
 {
     struct archive_thread *t = ctx;
     if (put(&t->done, job))
-        t->bell_cb(t->bell_ctx);
+        t->wakeup_cb(t->wakeup_ctx);
 }
 
 static void
@@ -72,22 +72,23 @@ static void *
 run(void *ctx)
 {
     struct archive_thread *t = ctx;
-    const struct archive_files files = archive_folder(t->data_dir);
-    const struct keeper_callbacks callbacks = {give_cb, event_cb, t};
-    struct keeper *k = NULL;
+    const struct archive_files files = archive_dir(t->data_dir);
+    const struct archive_store_callbacks callbacks = {return_cb, event_cb, t};
+    struct archive_store *k = NULL;
     for (bool is_last = false; !is_last;) {
-        sleep_until(t, k == NULL ? UINT64_MAX : keeper_step(k, now_monotonic_ms()));
+        sleep_until(t,
+                    k == NULL ? UINT64_MAX : archive_store_step(k, now_monotonic_ms()));
         is_last = atomic_load(&t->is_stopping);
         struct mail *mail = mailbox_take(&t->jobs);
         if (k == NULL && mail != NULL)
-            k = keeper_new(&files, &callbacks);
+            k = archive_store_new(&files, &callbacks);
         for (struct mail *next; mail != NULL; mail = next) {
             next = mail->next;
-            keeper_handle(k, CONTAINER_OF(mail, struct archive_job, mail),
-                          now_monotonic_ms());
+            archive_store_handle(k, CONTAINER_OF(mail, struct archive_job, mail),
+                                 now_monotonic_ms());
         }
     }
-    keeper_free(k);
+    archive_store_free(k);
     return NULL;
 }
 
@@ -108,14 +109,14 @@ start(struct archive_thread *t)
 
 enum status
 archive_thread_open(const char *data_dir,
-                    void (*bell_cb)(void *ctx),
+                    void (*wakeup_cb)(void *ctx),
                     void *ctx,
                     struct archive_thread **ret_thread)
 {
     struct archive_thread *t = mem_calloc(1, sizeof *t);
     t->data_dir = data_dir;
-    t->bell_cb = bell_cb;
-    t->bell_ctx = ctx;
+    t->wakeup_cb = wakeup_cb;
+    t->wakeup_ctx = ctx;
     mailbox_init(&t->jobs);
     mailbox_init(&t->done);
     t->wake_fd = eventfd(0, EFD_CLOEXEC);
@@ -164,5 +165,5 @@ take(void *ctx, bool is_waiting)
 struct archive_worker
 archive_thread_worker(struct archive_thread *t)
 {
-    return (struct archive_worker){post, take, t, archive_folder_exists(t->data_dir)};
+    return (struct archive_worker){post, take, t, archive_dir_exists(t->data_dir)};
 }

@@ -7,10 +7,10 @@
 
 struct archive_thread;
 
-/* Borrows data_dir. bell_cb is called on that thread when jobs have come back. ST_NOMEM:
+/* Borrows data_dir. wakeup_cb is called on that thread when jobs have come back. ST_NOMEM:
  * there is no thread to be had. */
 enum status archive_thread_open(const char *data_dir,
-                                void (*bell_cb)(void *ctx),
+                                void (*wakeup_cb)(void *ctx),
                                 void *ctx,
                                 struct archive_thread **ret_thread) MUST_USE;
 /* Waits for the jobs that were posted, but for a sync. NULL is fine. */

@@ -6,17 +6,17 @@
 #include <string.h>
 
 bool
-answer_parse(struct slice text, struct json_object *o)
+reply_parse(struct slice text, struct json_object *o)
 {
     return utf8_is_valid(text) && json_parse(o, text) == JSON_IS_OBJECT;
 }
 
 bool
-answer_copy_text(const struct json_object *o, const char *key, char *out, size_t size)
+reply_copy_text(const struct json_object *o, const char *key, char *out, size_t size)
 {
     const struct json_member *m = json_find(o, key);
     struct bytes text = {.is_secret = true};
-    bool is_good = false;
+    bool is_valid = false;
     if (m == NULL)
         return true;
     if (m->type == JSON_STRING && json_unescape(m->value, &text) == ST_OK &&
@@ -25,14 +25,14 @@ answer_copy_text(const struct json_object *o, const char *key, char *out, size_t
         if (text.size > 0)
             memcpy(out, text.data, text.size);
         out[text.size] = '\0';
-        is_good = true;
+        is_valid = true;
     }
     bytes_fini(&text);
-    return is_good;
+    return is_valid;
 }
 
 bool
-answer_next(struct slice *rest, struct slice *ret_element)
+reply_next(struct slice *rest, struct slice *ret_element)
 {
     const uint8_t *at = rest->data;
     const uint8_t *end = slice_end(*rest);
@@ -62,37 +62,37 @@ answer_next(struct slice *rest, struct slice *ret_element)
 }
 
 uint64_t
-answer_u64(const struct json_object *o, const char *key)
+reply_u64(const struct json_object *o, const char *key)
 {
     const struct json_member *m = json_find(o, key);
     int64_t value = 0;
-    if (m == NULL || m->type != JSON_NUMBER || json_whole(m->value, &value) != ST_OK)
+    if (m == NULL || m->type != JSON_NUMBER || json_integer(m->value, &value) != ST_OK)
         return 0;
     return value > 0 ? (uint64_t)value : 0;
 }
 
 uint16_t
-answer_code(const struct json_object *reply)
+reply_code(const struct json_object *reply)
 {
-    return (uint16_t)answer_u64(reply, "code");
+    return (uint16_t)reply_u64(reply, "code");
 }
 
 bool
-answer_bool(const struct json_object *o, const char *key)
+reply_bool(const struct json_object *o, const char *key)
 {
     const struct json_member *m = json_find(o, key);
     return m != NULL && m->type == JSON_TRUE;
 }
 
 struct slice
-answer_text(const struct json_object *o, const char *key)
+reply_text(const struct json_object *o, const char *key)
 {
     const struct json_member *m = json_find(o, key);
     return m != NULL && m->type == JSON_STRING ? m->value : slice_of(NULL, 0);
 }
 
 struct slice
-answer_array(const struct json_object *o, const char *key)
+reply_array(const struct json_object *o, const char *key)
 {
     const struct json_member *m = json_find(o, key);
     return m != NULL && m->type == JSON_ARRAY ? m->value : slice_of(NULL, 0);

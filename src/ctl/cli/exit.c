@@ -108,7 +108,7 @@ enum ctl_exit
 ctl_fail_refused(const struct options *o, const struct json_object *reply)
 {
     const struct json_member *m = json_find(reply, "reason");
-    uint16_t code = answer_code(reply);
+    uint16_t code = reply_code(reply);
     struct bytes reason = {0};
     if (m != NULL && json_unescape(m->value, &reason) != ST_OK)
         bytes_clear(&reason);
@@ -132,18 +132,18 @@ ctl_fail_reply(const struct options *o,
 }
 
 void
-ctl_note_outage(const struct options *o, const char *why)
+ctl_note_outage(const struct options *o, const char *reason)
 {
     if (o->reconnect_secs != 0)
         ctl_note(o, "the connection broke: %s; connecting again, for %llu s at most",
-                 why, (unsigned long long)o->reconnect_secs);
+                 reason, (unsigned long long)o->reconnect_secs);
 }
 
 enum ctl_exit
-ctl_fail_outage(const struct options *o, enum ctl_exit code, const char *why)
+ctl_fail_outage(const struct options *o, enum ctl_exit code, const char *reason)
 {
     if (o->reconnect_secs == 0)
-        return ctl_fail(o, code, "the connection broke: %s", why);
+        return ctl_fail(o, code, "the connection broke: %s", reason);
     return ctl_fail(o, code, "no connection for %llu s (--reconnect): %s",
-                    (unsigned long long)o->reconnect_secs, why);
+                    (unsigned long long)o->reconnect_secs, reason);
 }

@@ -34,8 +34,8 @@ enum ctl_exit ctl_fail_reply(const struct options *o,
                              uint16_t close_code,
                              const char *unsure);
 /* Of commands with --reconnect: a connection broke; and none could be made in time. */
-void ctl_note_outage(const struct options *o, const char *why);
+void ctl_note_outage(const struct options *o, const char *reason);
 enum ctl_exit
-ctl_fail_outage(const struct options *o, enum ctl_exit code, const char *why);
+ctl_fail_outage(const struct options *o, enum ctl_exit code, const char *reason);
 
 #endif

@@ -5,7 +5,7 @@
 #include <string.h>
 
 static size_t
-least(size_t a, size_t b, size_t c)
+min(size_t a, size_t b, size_t c)
 {
     size_t d = a < b ? a : b;
     return d < c ? d : c;
@@ -22,8 +22,8 @@ distance(struct slice a, struct slice b)
     for (size_t i = 1; i <= a.size; i++)
         for (size_t j = 1; j <= b.size; j++) {
             size_t other = a.data[i - 1] != b.data[j - 1];
-            rows[i][j] = least(rows[i - 1][j] + 1, rows[i][j - 1] + 1,
-                               rows[i - 1][j - 1] + other);
+            rows[i][j] =
+                min(rows[i - 1][j] + 1, rows[i][j - 1] + 1, rows[i - 1][j - 1] + other);
             if (i > 1 && j > 1 && a.data[i - 1] == b.data[j - 2] &&
                 a.data[i - 2] == b.data[j - 1] && rows[i - 2][j - 2] < rows[i][j])
                 rows[i][j] = rows[i - 2][j - 2] + 1;
@@ -40,7 +40,7 @@ nearest_begin(struct nearest *n, struct slice typed)
 }
 
 void
-nearest_look(struct nearest *n, struct slice word)
+nearest_consider(struct nearest *n, struct slice word)
 {
     if (word.size > NEAREST_WORD_MAX || n->typed.size > NEAREST_WORD_MAX ||
         n->typed.size == 0)

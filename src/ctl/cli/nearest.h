@@ -14,6 +14,6 @@ struct nearest {
 };
 
 void nearest_begin(struct nearest *n, struct slice typed);
-void nearest_look(struct nearest *n, struct slice word);
+void nearest_consider(struct nearest *n, struct slice word);
 
 #endif

@@ -9,9 +9,9 @@
 #include <string.h>
 
 static const struct option_info TABLE[OPTION_IDS] = {
-#define X(id, type, field, name, value, least, most, reach, help)                      \
-    {name, OPTION_TYPE_##type,  value, help, offsetof(struct options, field), least,   \
-     most, OPTION_REACH_##reach},
+#define X(id, type, field, name, value, min, max, reach, help)                         \
+    {name, OPTION_TYPE_##type,  value, help, offsetof(struct options, field), min,     \
+     max,  OPTION_REACH_##reach},
     OPTIONS(X)
 #undef X
 };
@@ -54,11 +54,11 @@ set_number(struct options *o, const struct option_info *info, const char *text)
     char *end = NULL;
     errno = 0;
     unsigned long long v = strtoull(text, &end, 10);
-    if (text[0] < '0' || text[0] > '9' || errno != 0 || *end != '\0' ||
-        v < info->least || v > info->most)
+    if (text[0] < '0' || text[0] > '9' || errno != 0 || *end != '\0' || v < info->min ||
+        v > info->max)
         return ctl_fail(o, CTL_USAGE, "--%s takes a whole number from %llu to %llu%s",
-                        info->name, (unsigned long long)info->least,
-                        (unsigned long long)info->most,
+                        info->name, (unsigned long long)info->min,
+                        (unsigned long long)info->max,
                         strcmp(info->value, "SECS") == 0 ? ", in seconds" : "");
     memcpy((char *)o + info->offset, &(uint64_t){v}, sizeof(uint64_t));
     return CTL_DONE;
@@ -120,7 +120,7 @@ refuse(const struct options *o, const char *dashes, struct slice name)
     struct nearest n;
     nearest_begin(&n, name);
     for (int i = 0; i < OPTION_IDS; i++)
-        nearest_look(&n, slice_from_text(TABLE[i].name));
+        nearest_consider(&n, slice_from_text(TABLE[i].name));
     return ctl_fail(
         o, CTL_USAGE,
         "there is no option %s%.*s%s%s%s: --help after a command lists those "

@@ -113,8 +113,8 @@ struct option_info {
     const char *value; /* what help calls it; NULL: flag */
     const char *help;
     size_t offset; /* of its field in struct options */
-    uint64_t least;
-    uint64_t most;
+    uint64_t min;
+    uint64_t max;
     enum option_reach reach;
 };
 

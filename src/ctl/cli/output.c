@@ -18,8 +18,8 @@ ctl_fail(const struct options *o, enum ctl_exit code, const char *format, ...)
     va_start(args, format);
     (void)vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    if (o->state->is_hushed) {
-        memcpy(o->state->hushed, text, sizeof text);
+    if (o->state->is_silenced) {
+        memcpy(o->state->silenced, text, sizeof text);
         return code;
     }
     (void)fflush(stdout);
@@ -30,16 +30,16 @@ ctl_fail(const struct options *o, enum ctl_exit code, const char *format, ...)
 }
 
 void
-ctl_hush(const struct options *o, bool is_hushed)
+ctl_silence(const struct options *o, bool is_silenced)
 {
-    o->state->is_hushed = is_hushed;
+    o->state->is_silenced = is_silenced;
 }
 
 void
 ctl_note(const struct options *o, const char *format, ...)
 {
     va_list args;
-    if (o->state->is_hushed)
+    if (o->state->is_silenced)
         return;
     (void)fflush(stdout);
     (void)fputs("holdfastctl: ", stderr);
@@ -50,7 +50,7 @@ ctl_note(const struct options *o, const char *format, ...)
 }
 
 void
-ctl_answer(const struct options *o, struct slice json, struct slice text)
+ctl_reply(const struct options *o, struct slice json, struct slice text)
 {
     if (o->is_json) {
         if (json.size == 0)
@@ -63,7 +63,7 @@ ctl_answer(const struct options *o, struct slice json, struct slice text)
 }
 
 void
-ctl_answer_line(const struct options *o, struct slice json, struct slice text)
+ctl_reply_line(const struct options *o, struct slice json, struct slice text)
 {
     if (o->is_json)
         (void)printf("%.*s\n", (int)json.size, (const char *)json.data);

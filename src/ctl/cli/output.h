@@ -21,27 +21,27 @@ enum ctl_exit {
     CTL_TIMEOUT = 9,     /* no answer in time: it may have been done */
 };
 
-struct control_answer;
+struct control_reply;
 struct https_target;
 struct options;
 
 /* Of one run. */
 struct ctl_state {
-    bool has_document; /* the one of --json is written */
-    bool is_client;    /* the command talks to a queue, not to a node or files */
-    bool is_hushed;    /* ctl_hush */
-    char error[1024];  /* the first failure */
-    char hushed[1024]; /* the last one that was not said */
-    char lists[2048];  /* options that were given more than once, joined */
+    bool has_document;   /* the one of --json is written */
+    bool is_client;      /* the command talks to a queue, not to a node or files */
+    bool is_silenced;    /* ctl_silence */
+    char error[1024];    /* the first failure */
+    char silenced[1024]; /* the last one that was not said */
+    char lists[2048];    /* options that were given more than once, joined */
     size_t lists_used;
     char username[129]; /* from a prompt; wiped at the end */
     char password[129];
     struct https_target *https; /* asked in place of the control socket; or NULL */
-    /* Does the work of control_ask() where no control socket is asked; or NULL. */
+    /* Does the work of control_request() where no control socket is asked; or NULL. */
     enum ctl_exit (*ask_cb)(const struct options *o,
                             int argc,
                             const char *const *argv,
-                            struct control_answer *ret_answer);
+                            struct control_reply *ret_reply);
 };
 
 /* "holdfastctl: ..." on standard error; the first becomes the "error" of --json.
@@ -52,15 +52,15 @@ ctl_fail(const struct options *o, enum ctl_exit code, const char *format, ...)
 
 /* Failures are not said until it ends, but kept in state->hushed: of a try that another
  * one follows. */
-void ctl_hush(const struct options *o, bool is_hushed);
+void ctl_silence(const struct options *o, bool is_silenced);
 /* "holdfastctl: ..." on standard error, of what is no failure. */
 void ctl_note(const struct options *o, const char *format, ...) PRINTF_LIKE(2, 3);
 
 /* The answer: json, an object, with --json, else text (a final newline is added to what
  * is not empty). */
-void ctl_answer(const struct options *o, struct slice json, struct slice text);
+void ctl_reply(const struct options *o, struct slice json, struct slice text);
 /* One of many: json, or text, as one line more. For the streams of the table. */
-void ctl_answer_line(const struct options *o, struct slice json, struct slice text);
+void ctl_reply_line(const struct options *o, struct slice json, struct slice text);
 /* Asks on the terminal; true when the answer was yes or --yes was given. Without a
  * terminal it says that --yes is needed. */
 bool ctl_confirm(const struct options *o, const char *question);

@@ -11,7 +11,7 @@
 #define WIDTH_DEFAULT 80
 #define YEAR_10000    UINT64_C(253402300800)
 #define GAP           2
-#define CELL_LEAST    6 /* a column that is cut keeps so many */
+#define CELL_MIN      6 /* a column that is cut keeps so many */
 #define ELLIPSIS      "\xe2\x80\xa6"
 
 size_t
@@ -133,7 +133,7 @@ shrink(const struct grid *g, size_t *widths, size_t width)
     while (total > width) { /* bound: total */
         size_t widest = g->columns;
         for (size_t i = 0; i < g->columns; i++)
-            if ((g->right_mask & 1u << i) == 0 && widths[i] > CELL_LEAST &&
+            if ((g->right_mask & 1u << i) == 0 && widths[i] > CELL_MIN &&
                 (widest == g->columns || widths[i] > widths[widest]))
                 widest = i;
         if (widest == g->columns)

@@ -31,7 +31,7 @@ void
 admin_end(struct admin *a)
 {
     json_object_fini(&a->fields);
-    control_answer_fini(&a->answer);
+    control_reply_fini(&a->answer);
     wsclient_free(a->client);
     a->client = NULL;
 }
@@ -46,8 +46,8 @@ ask_node(struct admin *a, struct slice request)
     bytes_put_u8(&text, 0);
     const char *words[] = {"admin", a->is_for_events ? "events" : "ask",
                            (const char *)text.data};
-    control_answer_fini(&a->answer);
-    enum ctl_exit code = control_ask(&only, 3, words, &a->answer);
+    control_reply_fini(&a->answer);
+    enum ctl_exit code = control_request(&only, 3, words, &a->answer);
     bytes_fini(&text);
     if (code == CTL_DONE && a->answer.exit != CTL_DONE)
         code = control_print(&only, &a->answer);
@@ -75,25 +75,25 @@ admin_exchange(struct admin *a, struct slice request)
         a->client != NULL ? ask_queue(a, request) : ask_node(a, request);
     if (code != CTL_DONE)
         return code;
-    if (!answer_parse(a->reply, &a->fields))
+    if (!reply_parse(a->reply, &a->fields))
         return ctl_fail(o, CTL_FAILED, "the reply cannot be read");
     return CTL_DONE;
 }
 
 enum ctl_exit
-admin_ask(struct admin *a, struct slice request)
+admin_send_request(struct admin *a, struct slice request)
 {
     const struct options *o = a->options;
     enum ctl_exit code = admin_exchange(a, request);
     if (code != CTL_DONE)
         return code;
-    if (answer_code(&a->fields) == FAILURE_BY_RUN) {
+    if (reply_code(&a->fields) == FAILURE_NEEDS_TASK) {
         o->state->ask_cb = admin_ask_remote;
         return CTL_REFUSED;
     }
-    if (answer_code(&a->fields) == FAILURE_NO_MESSAGE)
+    if (reply_code(&a->fields) == FAILURE_NO_MESSAGE)
         return ctl_fail(o, CTL_NOT_FOUND, "there is no such message");
-    if (answer_code(&a->fields) != 0)
+    if (reply_code(&a->fields) != 0)
         return ctl_fail_refused(o, &a->fields);
     return CTL_DONE;
 }
@@ -129,14 +129,14 @@ put_message_field(const struct json_member *m, struct bytes *out)
 {
     char text[TERMINAL_TIME_BYTES];
     int64_t secs = 0;
-    bool is_whole = json_plain_integer(m->value, &secs) == ST_OK && secs > 0;
+    bool is_complete = json_plain_integer(m->value, &secs) == ST_OK && secs > 0;
     bytes_printf(out, "%-12.*s ", (int)m->key.size, (const char *)m->key.data);
     bool is_ms = slice_equal(m->key, slice_from_text("accepted_at")) ||
                  slice_equal(m->key, slice_from_text("dead_at"));
-    if (is_whole && (is_ms || slice_equal(m->key, slice_from_text("recdat")))) {
+    if (is_complete && (is_ms || slice_equal(m->key, slice_from_text("recdat")))) {
         terminal_time((uint64_t)secs / (is_ms ? 1000 : 1), text);
         bytes_printf(out, "%s UTC\n", text);
-    } else if (is_whole && slice_equal(m->key, slice_from_text("delay"))) {
+    } else if (is_complete && slice_equal(m->key, slice_from_text("delay"))) {
         terminal_duration((uint64_t)secs, text);
         bytes_printf(out, "%s\n", text);
     } else {
@@ -156,7 +156,7 @@ put_message(const struct json_object *fields, struct bytes *out)
         if (m->type == JSON_NUMBER || slice_equal(m->key, slice_from_text("id")))
             put_message_field(m, out);
     }
-    if (msg != NULL && answer_parse(msg->value, &inner)) {
+    if (msg != NULL && reply_parse(msg->value, &inner)) {
         for (size_t i = 0; i < inner.count; i++) {
             const struct json_member *m = &inner.members[i];
             if (!slice_equal(m->key, slice_from_text("id")) &&
@@ -198,13 +198,13 @@ run_request(const struct options *o,
         return ctl_fail(o, CTL_USAGE, "an argument is not UTF-8 text");
     enum ctl_exit code = admin_begin(&a, o);
     if (code == CTL_DONE)
-        code = admin_ask(&a, request);
+        code = admin_send_request(&a, request);
     if (code == CTL_DONE) {
         if (text != NULL)
             bytes_put_text(&out, text);
         else
             put_cb(&a.fields, &out);
-        ctl_answer(o, a.reply, slice_of(out.data, out.size));
+        ctl_reply(o, a.reply, slice_of(out.data, out.size));
     }
     bytes_fini(&out);
     admin_end(&a);
@@ -326,7 +326,7 @@ refuse_setting(const struct admin *a, const char *name)
     nearest_begin(&n, slice_from_text(name));
     for (size_t i = 0; i < a->fields.count; i++)
         if (a->fields.members[i].type == JSON_ARRAY)
-            nearest_look(&n, a->fields.members[i].key);
+            nearest_consider(&n, a->fields.members[i].key);
     return ctl_fail(a->options, CTL_NOT_FOUND,
                     "there is no setting %s%s%s%s: 'cfg get' has them all", name,
                     n.best[0] != '\0' ? " (" : "", n.best,
@@ -347,8 +347,8 @@ print_setting(struct admin *a, const char *name)
     json_object_begin(&w, NULL);
     json_put_raw(&w, name, m->value);
     json_object_end(&w);
-    ctl_answer(a->options, slice_of(json.data, json.size),
-               slice_of(text.data, text.size));
+    ctl_reply(a->options, slice_of(json.data, json.size),
+              slice_of(text.data, text.size));
     bytes_fini(&text);
     bytes_fini(&json);
     return CTL_DONE;
@@ -362,7 +362,7 @@ ctl_cfg_get(const struct options *o, int argc, char **argv)
         return run_cmd(o, "getcfg", NULL, put_settings, NULL);
     enum ctl_exit code = admin_begin(&a, o);
     if (code == CTL_DONE)
-        code = admin_ask(&a, slice_from_text("{\"cmd\":\"getcfg\"}"));
+        code = admin_send_request(&a, slice_from_text("{\"cmd\":\"getcfg\"}"));
     if (code == CTL_DONE)
         code = print_setting(&a, argv[0]);
     admin_end(&a);
@@ -392,7 +392,7 @@ change_settings(const struct options *o, struct slice request, int count, char *
     struct admin a;
     enum ctl_exit code = admin_begin(&a, o);
     if (code == CTL_DONE)
-        code = admin_ask(&a, slice_from_text("{\"cmd\":\"getcfg\"}"));
+        code = admin_send_request(&a, slice_from_text("{\"cmd\":\"getcfg\"}"));
     for (int i = 0; i < count && code == CTL_DONE; i++) {
         const struct json_member *m = json_find(&a.fields, names[i]);
         if (m == NULL || m->type != JSON_ARRAY)
@@ -405,9 +405,9 @@ change_settings(const struct options *o, struct slice request, int count, char *
                          names[i]);
     }
     if (code == CTL_DONE)
-        code = admin_ask(&a, request);
+        code = admin_send_request(&a, request);
     if (code == CTL_DONE)
-        ctl_answer(o, a.reply, slice_from_text("the settings are changed"));
+        ctl_reply(o, a.reply, slice_from_text("the settings are changed"));
     admin_end(&a);
     return code;
 }

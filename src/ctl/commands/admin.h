@@ -11,9 +11,9 @@
 /* Who is asked, and the latest reply. */
 struct admin {
     const struct options *options;
-    struct wsclient *client;      /* NULL: the node at --socket, each question anew */
-    struct control_answer answer; /* of the node */
-    struct slice reply;           /* as it came; borrowed until the next question */
+    struct wsclient *client;     /* NULL: the node at --socket, each question anew */
+    struct control_reply answer; /* of the node */
+    struct slice reply;          /* as it came; borrowed until the next question */
     struct json_object fields;
     bool is_for_events; /* a node is asked for those of all queues */
 };
@@ -21,16 +21,16 @@ struct admin {
 enum ctl_exit admin_begin(struct admin *a, const struct options *o) MUST_USE;
 void admin_end(struct admin *a); /* also after a failed admin_begin */
 /* {"cmd":cmd, ...} out, its reply back. CTL_DONE: a good reply is in a. A failure code
- * was said; no such message is CTL_NOT_FOUND. FAILURE_BY_RUN is not said: it sets
+ * was said; no such message is CTL_NOT_FOUND. FAILURE_NEEDS_TASK is not said: it sets
  * ask_cb, and the command begins anew as a node's. */
-enum ctl_exit admin_ask(struct admin *a, struct slice request) MUST_USE;
+enum ctl_exit admin_send_request(struct admin *a, struct slice request) MUST_USE;
 /* The same, but a failure code is the caller's to look at. */
 enum ctl_exit admin_exchange(struct admin *a, struct slice request) MUST_USE;
-/* control_ask() as a client: a command of two words, over a connection of its own. */
+/* control_request() as a client: a command of two words, over a connection of its own. */
 enum ctl_exit admin_ask_remote(const struct options *o,
                                int argc,
                                const char *const *argv,
-                               struct control_answer *ret_answer) MUST_USE;
+                               struct control_reply *ret_reply) MUST_USE;
 
 /* CTL_USAGE, which was said: id is none of a message. NULL is fine. */
 enum ctl_exit admin_check_id(const struct options *o, const char *id) MUST_USE;
@@ -63,7 +63,7 @@ enum ctl_exit ctl_dlq_purge_question(const struct options *o,
                                      bool is_wss,
                                      struct bytes *ret_question);
 enum ctl_exit ctl_audit(const struct options *o, int argc, char **argv);
-enum ctl_exit ctl_notices(const struct options *o, int argc, char **argv);
+enum ctl_exit ctl_notifications(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_cfg_get(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_cfg_set(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_stats_live(const struct options *o, int argc, char **argv);

@@ -18,7 +18,7 @@
 struct bulk {
     const struct options *o;
     const char *cmd;     /* "redrive", "purge" */
-    const char *place;   /* of a purge */
+    const char *target;  /* of a purge */
     const char *done;    /* "redriven", "purged" */
     struct bytes filter; /* members, each with a comma ahead */
     uint64_t left;       /* 0: all */
@@ -31,23 +31,23 @@ static enum ctl_exit
 ask_step(struct bulk *b, struct admin *a, const char *last)
 {
     struct bytes request = {0};
-    uint64_t most =
-        b->left != 0 && b->left < LIMIT_SWEEP_MESSAGES ? b->left : LIMIT_SWEEP_MESSAGES;
+    uint64_t max =
+        b->left != 0 && b->left < LIMIT_BULK_MESSAGES ? b->left : LIMIT_BULK_MESSAGES;
     bytes_printf(&request, "{\"cmd\":\"%s\",\"count\":%llu", b->cmd,
-                 (unsigned long long)most);
-    if (b->place != NULL)
-        bytes_printf(&request, ",\"state\":\"%s\"", b->place);
+                 (unsigned long long)max);
+    if (b->target != NULL)
+        bytes_printf(&request, ",\"state\":\"%s\"", b->target);
     if (last[0] != '\0')
         bytes_printf(&request, ",\"after\":\"%s\"", last);
     bytes_put_slice(&request, slice_of(b->filter.data, b->filter.size));
     bytes_put_u8(&request, '}');
-    enum ctl_exit code = admin_ask(a, slice_of(request.data, request.size));
+    enum ctl_exit code = admin_send_request(a, slice_of(request.data, request.size));
     bytes_fini(&request);
     return code;
 }
 
 static void
-answer(const struct bulk *b)
+reply(const struct bulk *b)
 {
     struct bytes json = {0};
     struct bytes text = {0};
@@ -60,7 +60,7 @@ answer(const struct bulk *b)
     json_object_end(&w);
     bytes_printf(&text, "%s%s: %llu message%s", b->o->is_dry_run ? "would be " : "",
                  b->done, (unsigned long long)b->count, b->count == 1 ? "" : "s");
-    ctl_answer(b->o, slice_of(json.data, json.size), slice_of(text.data, text.size));
+    ctl_reply(b->o, slice_of(json.data, json.size), slice_of(text.data, text.size));
     bytes_fini(&json);
     bytes_fini(&text);
 }
@@ -77,9 +77,9 @@ run_steps(struct bulk *b, struct admin *a)
         code = ask_step(b, a, last);
         if (code != CTL_DONE)
             break;
-        uint64_t count = answer_u64(&a->fields, "count");
-        struct slice seen = answer_text(&a->fields, "last");
-        has_more = answer_bool(&a->fields, "more") && seen.size == sizeof last - 1;
+        uint64_t count = reply_u64(&a->fields, "count");
+        struct slice seen = reply_text(&a->fields, "last");
+        has_more = reply_bool(&a->fields, "more") && seen.size == sizeof last - 1;
         if (has_more) {
             memcpy(last, seen.data, seen.size);
             last[seen.size] = '\0';
@@ -101,7 +101,7 @@ count_bulk(struct bulk *b)
 {
     struct admin a;
     b->left = b->o->count;
-    bool is_dead = b->place == NULL || strcmp(b->place, "dlq") == 0;
+    bool is_dead = b->target == NULL || strcmp(b->target, "dlq") == 0;
     enum ctl_exit code = filter_put(b->o, is_dead, &b->filter);
     if (b->o->is_dry_run)
         bytes_put_text(&b->filter, ",\"dryrun\":true");
@@ -120,7 +120,7 @@ run_bulk(struct bulk *b)
 {
     enum ctl_exit code = count_bulk(b);
     if (code == CTL_DONE)
-        answer(b);
+        reply(b);
     return code;
 }
 
@@ -141,11 +141,11 @@ redrive_one(struct bulk *b, const char *id)
     json_object_end(&w);
     code = admin_begin(&a, b->o);
     if (code == CTL_DONE)
-        code = admin_ask(&a, slice_of(request.data, request.size));
+        code = admin_send_request(&a, slice_of(request.data, request.size));
     b->count = 1;
     b->records = b->o->is_dry_run ? 0 : 1;
     if (code == CTL_DONE)
-        answer(b);
+        reply(b);
     admin_end(&a);
     bytes_fini(&request);
     return code;
@@ -167,7 +167,7 @@ ctl_dlq_redrive(const struct options *o, int argc, char **argv)
 enum ctl_exit
 ctl_dlq_purge(const struct options *o, int argc, char **argv)
 {
-    struct bulk b = {.o = o, .cmd = "purge", .place = "dlq", .done = "purged"};
+    struct bulk b = {.o = o, .cmd = "purge", .target = "dlq", .done = "purged"};
     (void)argc;
     (void)argv;
     return run_bulk(&b);
@@ -179,7 +179,7 @@ ctl_msg_purge(const struct options *o, int argc, char **argv)
     struct bulk b = {.o = o, .cmd = "purge", .done = "purged"};
     (void)argc;
     (void)argv;
-    b.place = o->is_all ? "all" : "waiting";
+    b.target = o->is_all ? "all" : "waiting";
     return run_bulk(&b);
 }
 
@@ -193,9 +193,9 @@ count_here(const struct options *o,
            struct bytes *name)
 {
     const char *words[] = {noun, "purge"};
-    struct control_answer a;
+    struct control_reply a;
     struct json_object parsed;
-    enum ctl_exit code = control_ask(o, 2, words, &a);
+    enum ctl_exit code = control_request(o, 2, words, &a);
     if (code != CTL_DONE)
         return code;
     json_object_init(&parsed);
@@ -203,26 +203,26 @@ count_here(const struct options *o,
         code = control_print(o, &a);
     } else if (json_parse(&parsed, slice_of(a.json.data, a.json.size)) ==
                JSON_IS_OBJECT) {
-        *ret_count = answer_u64(&parsed, "purged");
+        *ret_count = reply_u64(&parsed, "purged");
         bytes_put_text(name, "the queue ");
-        bytes_put_slice(name, answer_text(&parsed, "queue"));
+        bytes_put_slice(name, reply_text(&parsed, "queue"));
     }
     json_object_fini(&parsed);
-    control_answer_fini(&a);
+    control_reply_fini(&a);
     return code;
 }
 
 static enum ctl_exit
 count_there(const struct options *o,
-            const char *place,
+            const char *target,
             uint64_t *ret_count,
             struct bytes *name)
 {
-    struct bulk b = {.o = o, .cmd = "purge", .place = place};
+    struct bulk b = {.o = o, .cmd = "purge", .target = target};
     enum ctl_exit code = count_bulk(&b);
     *ret_count = b.count;
     if (code == CTL_DONE)
-        login_put_place(o, name);
+        login_put_target(o, name);
     return code;
 }
 
@@ -230,7 +230,7 @@ static enum ctl_exit
 ask_purge(const struct options *o,
           bool is_wss,
           const char *noun,
-          const char *place,
+          const char *target,
           const char *what,
           struct bytes *ret_question)
 {
@@ -239,7 +239,7 @@ ask_purge(const struct options *o,
     uint64_t count = 0;
     dry.is_dry_run = true;
     dry.given |= OPT(DRY_RUN);
-    enum ctl_exit code = is_wss ? count_there(&dry, place, &count, &name)
+    enum ctl_exit code = is_wss ? count_there(&dry, target, &count, &name)
                                 : count_here(&dry, noun, &count, &name);
     if (code == CTL_DONE)
         bytes_printf(ret_question, "Delete %llu %s%s of %.*s?",
@@ -322,8 +322,8 @@ put_event(struct slice line, struct json_writer *w, struct bytes *text)
 static void
 print_history(const struct admin *a)
 {
-    struct slice id = answer_text(&a->fields, "id");
-    struct slice place = answer_text(&a->fields, "state");
+    struct slice id = reply_text(&a->fields, "id");
+    struct slice target = reply_text(&a->fields, "state");
     struct bytes csv = {0};
     struct bytes json = {0};
     struct bytes text = {0};
@@ -331,14 +331,14 @@ print_history(const struct admin *a)
     json_write_begin(&w, &json);
     json_object_begin(&w, NULL);
     json_put_text(&w, "id", id);
-    json_put_text(&w, "state", place);
-    json_put_u64(&w, "deliveries", answer_u64(&a->fields, "deliveries"));
-    json_put_u64(&w, "dropped", answer_u64(&a->fields, "dropped"));
+    json_put_text(&w, "state", target);
+    json_put_u64(&w, "deliveries", reply_u64(&a->fields, "deliveries"));
+    json_put_u64(&w, "dropped", reply_u64(&a->fields, "dropped"));
     json_array_begin(&w, "events");
     bytes_printf(&text, "message %.*s: %.*s, deliveries %llu", (int)id.size,
-                 (const char *)id.data, (int)place.size, (const char *)place.data,
-                 (unsigned long long)answer_u64(&a->fields, "deliveries"));
-    if (json_unescape(answer_text(&a->fields, "csv"), &csv) != ST_OK)
+                 (const char *)id.data, (int)target.size, (const char *)target.data,
+                 (unsigned long long)reply_u64(&a->fields, "deliveries"));
+    if (json_unescape(reply_text(&a->fields, "csv"), &csv) != ST_OK)
         bytes_clear(&csv);
     for (size_t at = 0; at < csv.size;) { /* bound: the csv */
         const uint8_t *end = memchr(csv.data + at, '\n', csv.size - at);
@@ -349,18 +349,18 @@ print_history(const struct admin *a)
     json_array_end(&w);
     const struct json_member *until = json_find(&a->fields, "leaseuntil");
     if (until != NULL) {
-        json_put_u64(&w, "lease_until_ms", answer_u64(&a->fields, "leaseuntil"));
+        json_put_u64(&w, "lease_until_ms", reply_u64(&a->fields, "leaseuntil"));
         put_time(until->value, &text);
         bytes_put_text(&text, "the lease will end");
     }
     char said[LIMIT_REASON_BYTES + 1] = "";
-    if (answer_copy_text(&a->fields, "text", said, sizeof said) && said[0] != '\0') {
+    if (reply_copy_text(&a->fields, "text", said, sizeof said) && said[0] != '\0') {
         json_put_string(&w, "text", said);
         bytes_printf(&text, "\nlast reason given: %s", said);
     }
     json_object_end(&w);
-    ctl_answer(a->options, slice_of(json.data, json.size),
-               slice_of(text.data, text.size));
+    ctl_reply(a->options, slice_of(json.data, json.size),
+              slice_of(text.data, text.size));
     bytes_fini(&csv);
     bytes_fini(&json);
     bytes_fini(&text);
@@ -383,7 +383,7 @@ ctl_msg_history(const struct options *o, int argc, char **argv)
     json_object_end(&w);
     code = admin_begin(&a, o);
     if (code == CTL_DONE)
-        code = admin_ask(&a, slice_of(request.data, request.size));
+        code = admin_send_request(&a, slice_of(request.data, request.size));
     if (code == CTL_DONE)
         print_history(&a);
     admin_end(&a);

@@ -25,7 +25,7 @@ struct columns {
     uint32_t time_mask;     /* seconds since 1970: a date and time in the table */
     uint32_t duration_mask; /* seconds */
     const char *names[CELLS_MAX];
-    const char *heads[CELLS_MAX]; /* NULL: only in the document */
+    const char *headers[CELLS_MAX]; /* NULL: only in the document */
 };
 
 static const struct columns MESSAGES = {
@@ -83,12 +83,12 @@ listing_begin(struct listing *l, const struct columns *columns)
     size_t shown = 0;
     *l = (struct listing){.columns = columns};
     for (size_t i = 0; i < columns->count; i++)
-        if (columns->heads[i] != NULL)
+        if (columns->headers[i] != NULL)
             right_mask |= (~left_mask >> i & 1u) << shown++;
     grid_init(&l->grid, shown, right_mask);
     for (size_t i = 0; i < columns->count; i++)
-        if (columns->heads[i] != NULL)
-            grid_put_text(&l->grid, columns->heads[i]);
+        if (columns->headers[i] != NULL)
+            grid_put_text(&l->grid, columns->headers[i]);
     json_write_begin(&l->w, &l->json);
     json_object_begin(&l->w, NULL);
     json_array_begin(&l->w, columns->member);
@@ -102,8 +102,8 @@ listing_end(struct listing *l, const struct options *o, enum ctl_exit code)
     json_object_end(&l->w);
     if (code == CTL_DONE) {
         grid_write(&l->grid, terminal_width(STDOUT_FILENO), &text);
-        ctl_answer(o, slice_of(l->json.data, l->json.size),
-                   slice_of(text.data, text.size));
+        ctl_reply(o, slice_of(l->json.data, l->json.size),
+                  slice_of(text.data, text.size));
     }
     grid_fini(&l->grid);
     bytes_fini(&l->json);
@@ -116,13 +116,13 @@ put_cell(struct listing *l, size_t column, struct slice cell)
     char text[TERMINAL_TIME_BYTES];
     uint32_t bit = 1u << column;
     int64_t secs = 0;
-    bool is_whole = json_plain_integer(cell, &secs) == ST_OK && secs >= 0;
-    if (is_whole && secs > 0 && (l->columns->time_mask & bit) != 0) {
+    bool is_complete = json_plain_integer(cell, &secs) == ST_OK && secs >= 0;
+    if (is_complete && secs > 0 && (l->columns->time_mask & bit) != 0) {
         terminal_time((uint64_t)secs, text);
         grid_put_text(&l->grid, text + YEAR_BYTES);
         return;
     }
-    if (is_whole && (l->columns->duration_mask & bit) != 0) {
+    if (is_complete && (l->columns->duration_mask & bit) != 0) {
         terminal_duration((uint64_t)secs, text);
         grid_put_text(&l->grid, text);
         return;
@@ -148,7 +148,7 @@ listing_put(struct listing *l, struct slice line)
             json_put_raw(&l->w, l->columns->names[i], cell);
         else
             json_put_text(&l->w, l->columns->names[i], cell);
-        if (l->columns->heads[i] != NULL)
+        if (l->columns->headers[i] != NULL)
             put_cell(l, i, cell);
         if (l->columns == &DEAD_LETTERS && is_last && cell.size > 0)
             grid_put_remark(&l->grid, cell);
@@ -183,7 +183,7 @@ take_csv(struct listing *l, const struct json_object *fields, char *ret_last)
 }
 
 /* Messages that are asked for, page by page. */
-struct pages {
+struct endpoints {
     const char *cmd;
     bool is_before;          /* else after */
     char edge[ID_BYTES + 1]; /* the message ahead of the page, or after it; or empty */
@@ -192,7 +192,7 @@ struct pages {
 };
 
 static enum ctl_exit
-ask_page(struct admin *a, const struct pages *p, uint64_t count)
+ask_page(struct admin *a, const struct endpoints *p, uint64_t count)
 {
     struct bytes request = {0};
     struct json_writer w;
@@ -205,16 +205,16 @@ ask_page(struct admin *a, const struct pages *p, uint64_t count)
         json_put_bool(&w, "details", true);
     bytes_put_slice(&request, slice_of(p->filter.data, p->filter.size));
     json_object_end(&w);
-    enum ctl_exit code = admin_ask(a, slice_of(request.data, request.size));
+    enum ctl_exit code = admin_send_request(a, slice_of(request.data, request.size));
     bytes_fini(&request);
     return code;
 }
 
 /* Whether a page follows this one, on which got of wanted came; p is after it then. */
 static bool
-next_page(struct pages *p, const struct admin *a, uint64_t got, uint64_t wanted)
+next_page(struct endpoints *p, const struct admin *a, uint64_t got, uint64_t wanted)
 {
-    struct slice seen = answer_text(&a->fields, "last");
+    struct slice seen = reply_text(&a->fields, "last");
     if (p->is_before)
         return false;
     if (json_find(&a->fields, "more") == NULL) /* no details: take_csv has moved p */
@@ -222,11 +222,11 @@ next_page(struct pages *p, const struct admin *a, uint64_t got, uint64_t wanted)
     if (seen.size != ID_BYTES)
         return false;
     memcpy(p->edge, seen.data, ID_BYTES); /* it may have fitted nothing */
-    return answer_bool(&a->fields, "more");
+    return reply_bool(&a->fields, "more");
 }
 
 static enum ctl_exit
-take_pages(struct listing *l, struct pages *p, struct admin *a, uint64_t left)
+take_pages(struct listing *l, struct endpoints *p, struct admin *a, uint64_t left)
 {
     enum ctl_exit code = CTL_DONE;
     bool has_more = true;
@@ -250,7 +250,7 @@ take_pages(struct listing *l, struct pages *p, struct admin *a, uint64_t left)
 /* --count messages after --after (all: from the begin), in pages; or the one page that
  * ends at --before. */
 static enum ctl_exit
-list_messages(const struct options *o, struct pages *p)
+list_messages(const struct options *o, struct endpoints *p)
 {
     struct admin a;
     struct listing l;
@@ -279,7 +279,7 @@ list_messages(const struct options *o, struct pages *p)
 enum ctl_exit
 ctl_msg_list(const struct options *o, int argc, char **argv)
 {
-    struct pages pages = {.cmd = "getmsgs"};
+    struct endpoints pages = {.cmd = "getmsgs"};
     (void)argc;
     (void)argv;
     return list_messages(o, &pages);
@@ -288,7 +288,7 @@ ctl_msg_list(const struct options *o, int argc, char **argv)
 enum ctl_exit
 ctl_dlq_list(const struct options *o, int argc, char **argv)
 {
-    struct pages pages = {.cmd = "getdlqmsgs", .is_dead = true};
+    struct endpoints pages = {.cmd = "getdlqmsgs", .is_dead = true};
     (void)argc;
     (void)argv;
     enum ctl_exit code = filter_put(o, true, &pages.filter);
@@ -321,7 +321,7 @@ print_live(const struct options *o, const struct json_object *fields)
         at = comma != NULL ? comma + 1 : end;
     }
     json_object_end(&w);
-    ctl_answer(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
+    ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
     bytes_fini(&json);
     bytes_fini(&text);
 }
@@ -334,7 +334,7 @@ ctl_stats_live(const struct options *o, int argc, char **argv)
     (void)argv;
     enum ctl_exit code = admin_begin(&a, o);
     if (code == CTL_DONE)
-        code = admin_ask(&a, slice_from_text("{\"cmd\":\"getlivestats\"}"));
+        code = admin_send_request(&a, slice_from_text("{\"cmd\":\"getlivestats\"}"));
     if (code == CTL_DONE)
         print_live(o, &a.fields);
     admin_end(&a);
@@ -366,7 +366,7 @@ read_day(const char *text, unsigned *ret_year, unsigned *ret_month, unsigned *re
 static enum ctl_exit
 run_day(const struct options *o,
         const char *date,
-        const char *head,
+        const char *header,
         bool flag,
         const struct columns *columns)
 {
@@ -376,11 +376,11 @@ run_day(const struct options *o,
     unsigned year = 0, month = 0, day = 0;
     if (!read_day(date, &year, &month, &day))
         return ctl_fail(o, CTL_USAGE, "'%s' is no day: YYYY-MM-DD is wanted", date);
-    bytes_printf(&request, "{%s:%s,\"year\":%u,\"month\":%u,\"day\":%u}", head,
+    bytes_printf(&request, "{%s:%s,\"year\":%u,\"month\":%u,\"day\":%u}", header,
                  flag ? "true" : "false", year, month, day);
     enum ctl_exit code = admin_begin(&a, o);
     if (code == CTL_DONE)
-        code = admin_ask(&a, slice_of(request.data, request.size));
+        code = admin_send_request(&a, slice_of(request.data, request.size));
     listing_begin(&l, columns);
     if (code == CTL_DONE)
         (void)take_csv(&l, &a.fields, NULL);

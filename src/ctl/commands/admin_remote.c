@@ -51,13 +51,13 @@ put_request(const struct options *o,
     return CTL_DONE;
 }
 
-static struct control_answer
-answer_of(const struct json_object *reply)
+static struct control_reply
+reply_of(const struct json_object *reply)
 {
     const struct json_member *result = json_find(reply, "result");
-    uint16_t code = answer_code(reply);
-    struct slice text = answer_text(reply, code != 0 ? "reason" : "text");
-    struct control_answer a = {.exit = exit_of_reply(code)};
+    uint16_t code = reply_code(reply);
+    struct slice text = reply_text(reply, code != 0 ? "reason" : "text");
+    struct control_reply a = {.exit = exit_of_reply(code)};
     json_unescape_loosely(text, &a.text);
     if (result != NULL)
         bytes_put_slice(&a.json, result->value);
@@ -71,7 +71,7 @@ enum ctl_exit
 admin_ask_remote(const struct options *o,
                  int argc,
                  const char *const *argv,
-                 struct control_answer *ret_answer)
+                 struct control_reply *ret_reply)
 {
     struct options login = *o;
     struct bytes request = {0};
@@ -83,7 +83,7 @@ admin_ask_remote(const struct options *o,
     if (code == CTL_DONE)
         code = admin_exchange(&a, slice_of(request.data, request.size));
     if (code == CTL_DONE)
-        *ret_answer = answer_of(&a.fields);
+        *ret_reply = reply_of(&a.fields);
     admin_end(&a);
     bytes_fini(&request);
     return code;

@@ -27,7 +27,7 @@ struct download {
     struct control_call call;
     int fd;              /* partial */
     struct bytes buffer; /* read, not yet used */
-    struct control_answer answer;
+    struct control_reply reply;
     struct progress progress;
     int64_t node; /* that has answered first; 0: none, or it did not say */
 };
@@ -73,21 +73,21 @@ read_line(struct download *d, size_t *ret_size)
 }
 
 static enum ctl_exit
-read_answer(struct download *d)
+read_reply(struct download *d)
 {
     for (;;) { /* bound: each line within the time */
         size_t size = 0;
         enum ctl_exit code = read_line(d, &size);
         if (code != CTL_DONE)
             return code;
-        bool is_answer = !control_is_progress(&d->buffer);
-        control_answer_fini(&d->answer);
-        d->answer = (struct control_answer){.exit = CTL_FAILED};
-        if (is_answer &&
-            control_read_answer(slice_of(d->buffer.data, size), &d->answer) != ST_OK)
+        bool is_reply = !control_is_progress(&d->buffer);
+        control_reply_fini(&d->reply);
+        d->reply = (struct control_reply){.exit = CTL_FAILED};
+        if (is_reply &&
+            control_read_reply(slice_of(d->buffer.data, size), &d->reply) != ST_OK)
             return ctl_fail(d->o, CTL_FAILED, "the node's answer cannot be read");
         drop(&d->buffer, size + 1);
-        if (is_answer)
+        if (is_reply)
             return CTL_DONE;
         ctl_progress_update(&d->progress, 0, 0);
     }
@@ -134,7 +134,7 @@ write_out(struct download *d, size_t size)
 static enum ctl_exit
 receive(struct download *d)
 {
-    uint64_t total = d->answer.stream_bytes;
+    uint64_t total = d->reply.stream_bytes;
     uint64_t left = total;
     while (left > 0) { /* bound: what was announced */
         size_t part = d->buffer.size < left ? d->buffer.size : (size_t)left;
@@ -151,12 +151,12 @@ receive(struct download *d)
 static enum ctl_exit
 receive_end(struct download *d)
 {
-    static const char whole[] = "{\"complete\":true}";
-    enum ctl_exit code = read_answer(d);
+    static const char complete[] = "{\"complete\":true}";
+    enum ctl_exit code = read_reply(d);
     if (code != CTL_DONE)
         return code;
-    if (!slice_equal(slice_of(d->answer.json.data, d->answer.json.size),
-                     slice_from_text(whole)))
+    if (!slice_equal(slice_of(d->reply.json.data, d->reply.json.size),
+                     slice_from_text(complete)))
         return ctl_fail(d->o, CTL_FAILED, "the node did not say that it was whole");
     if (fsync(d->fd) != 0)
         return fail_file(d, d->partial);
@@ -170,9 +170,9 @@ check_node(struct download *d)
     struct json_object o;
     int64_t node = 0;
     json_object_init(&o);
-    (void)json_parse(&o, slice_of(d->answer.json.data, d->answer.json.size));
+    (void)json_parse(&o, slice_of(d->reply.json.data, d->reply.json.size));
     const struct json_member *m = json_find(&o, "node");
-    bool is_known = m != NULL && json_whole(m->value, &node) == ST_OK;
+    bool is_known = m != NULL && json_integer(m->value, &node) == ST_OK;
     json_object_fini(&o);
     if (is_known && d->node != 0 && node != d->node)
         return ctl_fail(d->o, CTL_FAILED,
@@ -189,12 +189,12 @@ download(struct download *d, const struct options *o, const char *const words[2]
     control_end(&d->call);
     enum ctl_exit code = control_begin(o, 2, words, &d->call);
     if (code == CTL_DONE)
-        code = read_answer(d);
+        code = read_reply(d);
     if (code != CTL_DONE)
         return code;
-    if (d->answer.exit != CTL_DONE)
-        return control_print(d->o, &d->answer);
-    if (!d->answer.has_stream)
+    if (d->reply.exit != CTL_DONE)
+        return control_print(d->o, &d->reply);
+    if (!d->reply.has_stream)
         return ctl_fail(d->o, CTL_FAILED, "the node's answer cannot be read");
     code = check_node(d);
     if (code == CTL_DONE)
@@ -249,15 +249,15 @@ cut(struct download *d)
 static enum ctl_exit
 give_name(struct download *d)
 {
-    char folder[PATH_MAX];
+    char dir[PATH_MAX];
     unsigned flags = d->o->is_sure ? 0 : RENAME_NOREPLACE;
     if (renameat2(AT_FDCWD, d->partial, AT_FDCWD, d->file, flags) != 0) {
         if (errno == EEXIST)
             return ctl_fail(d->o, CTL_EXISTS, "%s exists: --yes replaces it", d->file);
         return fail_file(d, d->file);
     }
-    (void)snprintf(folder, sizeof folder, "%s", d->file);
-    int fd = open(dirname(folder), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    (void)snprintf(dir, sizeof dir, "%s", d->file);
+    int fd = open(dirname(dir), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0 || fsync(fd) != 0)
         return fail_file(d, d->file);
     (void)close(fd);
@@ -269,9 +269,9 @@ print(const struct options *o, const struct bytes *out)
 {
     size_t size = out->size;
     if (size > 0 && out->data[size - 1] == '\n')
-        size--; /* ctl_answer puts it */
+        size--; /* ctl_reply puts it */
     if (size > 0)
-        ctl_answer(o, slice_of(out->data, size), slice_of(out->data, size));
+        ctl_reply(o, slice_of(out->data, size), slice_of(out->data, size));
 }
 
 static enum ctl_exit
@@ -330,7 +330,7 @@ ctl_backup(const struct options *o, int argc, char **argv)
     if (d.fd >= 0)
         (void)close(d.fd);
     bytes_fini(&d.buffer);
-    control_answer_fini(&d.answer);
+    control_reply_fini(&d.reply);
     return code;
 }
 

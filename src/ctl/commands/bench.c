@@ -112,8 +112,8 @@ fill_window(struct bench *b, struct worker *w, uint64_t now)
 static void
 take_confirm(struct bench *b, struct worker *w, struct slice frame, uint64_t now)
 {
-    static const char good[] = "\"status\":\"Success.\"";
-    if (memmem(frame.data, frame.size, good, sizeof good - 1) != NULL)
+    static const char valid[] = "\"status\":\"Success.\"";
+    if (memmem(frame.data, frame.size, valid, sizeof valid - 1) != NULL)
         b->confirmed++;
     else
         b->refused++;
@@ -229,8 +229,8 @@ report(const struct bench *b)
         "publish to confirm: p50 %llu us, p90 %llu us, p99 %llu us, max %llu us",
         (unsigned long long)b->confirmed, confirm_rate, (unsigned long long)b->refused,
         (unsigned long long)b->acked, ack_rate, p[0], p[1], p[2], p[3]);
-    ctl_answer(b->options, slice_of(json.data, json.size),
-               slice_of(text.data, text.size));
+    ctl_reply(b->options, slice_of(json.data, json.size),
+              slice_of(text.data, text.size));
     bytes_fini(&json);
     bytes_fini(&text);
 }
@@ -281,9 +281,9 @@ read_counters(struct admin *a, uint64_t counters[LIVE_COUNTERS])
 {
     enum ctl_exit code = admin_begin(a, a->options);
     if (code == CTL_DONE)
-        code = admin_ask(a, slice_from_text("{\"cmd\":\"getlivestats\"}"));
+        code = admin_send_request(a, slice_from_text("{\"cmd\":\"getlivestats\"}"));
     struct slice csv =
-        code == CTL_DONE ? answer_text(&a->fields, "csv") : slice_of(NULL, 0);
+        code == CTL_DONE ? reply_text(&a->fields, "csv") : slice_of(NULL, 0);
     for (size_t i = 0, at = 0; i < LIVE_COUNTERS; i++, at++) {
         counters[i] = 0;
         for (; at < csv.size && csv.data[at] >= '0' && csv.data[at] <= '9'; at++)

@@ -27,16 +27,16 @@ struct maker {
     EVP_PKEY *ca_key;
     EVP_PKEY *key;
     X509 *cert;
-    char *why;
+    char *reason;
 };
 
 static enum status
-complain(char why[CERT_WHY_MAX], const char *what)
+complain(char why[CERT_REASON_MAX], const char *what)
 {
     unsigned long code = ERR_peek_error(); /* the first one is the cause */
     const char *reason = code == 0 ? NULL : ERR_reason_error_string(code);
-    (void)snprintf(why, CERT_WHY_MAX, "%.160s%s%.80s", what, reason == NULL ? "" : ": ",
-                   reason == NULL ? "" : reason);
+    (void)snprintf(why, CERT_REASON_MAX, "%.160s%s%.80s", what,
+                   reason == NULL ? "" : ": ", reason == NULL ? "" : reason);
     ERR_clear_error();
     return ST_INVALID;
 }
@@ -58,15 +58,15 @@ read_ca(struct maker *m, const char *cert_pem, const char *key_pem)
     m->ca = PEM_read_bio_X509(cert, NULL, no_password, NULL);
     m->ca_key = PEM_read_bio_PrivateKey(key, NULL, no_password, NULL);
     if (m->ca == NULL)
-        st = complain(m->why, "the CA's certificate cannot be read");
+        st = complain(m->reason, "the CA's certificate cannot be read");
     else if (m->ca_key == NULL)
-        st = complain(m->why, "the CA's key cannot be read, or is encrypted");
+        st = complain(m->reason, "the CA's key cannot be read, or is encrypted");
     else if (X509_check_ca(m->ca) != 1)
-        st = complain(m->why, "that is no CA's certificate: it may not sign others");
+        st = complain(m->reason, "that is no CA's certificate: it may not sign others");
     else if (X509_check_private_key(m->ca, m->ca_key) != 1)
-        st = complain(m->why, "the CA's key is not that of its certificate");
+        st = complain(m->reason, "the CA's key is not that of its certificate");
     else if (X509_cmp_current_time(X509_get0_notAfter(m->ca)) < 0)
-        st = complain(m->why, "the CA's certificate has expired");
+        st = complain(m->reason, "the CA's certificate has expired");
     BIO_free(cert);
     BIO_free(key);
     return st;
@@ -93,23 +93,24 @@ is_host_name(const char *text)
 }
 
 static enum status
-check_request(const struct cert_request *r, char why[CERT_WHY_MAX])
+check_request(const struct cert_request *r, char reason[CERT_REASON_MAX])
 {
     if (r->name_count > CERT_NAMES_MAX || r->days > CERT_DAYS_MAX ||
         (r->kind == CERT_NODE && (r->node_id == 0 || r->node_id > CERT_NODE_ID_MAX)) ||
-        (r->kind == CERT_CLIENT && r->name_count == 0)) {
-        (void)snprintf(why, CERT_WHY_MAX, "too many names, none, or no such node id");
+        (r->kind == CERT_SERVER && r->name_count == 0)) {
+        (void)snprintf(reason, CERT_REASON_MAX,
+                       "too many names, none, or no such node id");
         return ST_RANGE;
     }
     if (r->common != NULL && strlen(r->common) > CERT_COMMON_BYTES) {
-        (void)snprintf(why, CERT_WHY_MAX, "the common name is longer than %d bytes",
-                       CERT_COMMON_BYTES);
+        (void)snprintf(reason, CERT_REASON_MAX,
+                       "the common name is longer than %d bytes", CERT_COMMON_BYTES);
         return ST_RANGE;
     }
     for (size_t i = 0; i < r->name_count; i++)
         if (!is_address(r->names[i]) && !is_host_name(r->names[i])) {
-            (void)snprintf(why, CERT_WHY_MAX, "not a host name or address: %.100s",
-                           r->names[i]);
+            (void)snprintf(reason, CERT_REASON_MAX,
+                           "not a host name or address: %.100s", r->names[i]);
             return ST_RANGE;
         }
     return ST_OK;
@@ -142,9 +143,9 @@ add_extension(struct maker *m, int nid, const char *value)
     X509V3_set_ctx_nodb(&ctx);
     X509V3_set_ctx(&ctx, m->ca != NULL ? m->ca : m->cert, m->cert, NULL, NULL, 0);
     X509_EXTENSION *extension = X509V3_EXT_conf_nid(NULL, &ctx, nid, value);
-    bool is_good = extension != NULL && X509_add_ext(m->cert, extension, -1) == 1;
+    bool is_valid = extension != NULL && X509_add_ext(m->cert, extension, -1) == 1;
     X509_EXTENSION_free(extension);
-    return is_good;
+    return is_valid;
 }
 
 static bool
@@ -212,10 +213,10 @@ static bool
 set_serial(X509 *cert)
 {
     BIGNUM *serial = BN_new();
-    bool is_good = serial != NULL && BN_rand(serial, SERIAL_BITS, 0, 0) == 1 &&
-                   BN_to_ASN1_INTEGER(serial, X509_get_serialNumber(cert)) != NULL;
+    bool is_valid = serial != NULL && BN_rand(serial, SERIAL_BITS, 0, 0) == 1 &&
+                    BN_to_ASN1_INTEGER(serial, X509_get_serialNumber(cert)) != NULL;
     BN_free(serial);
-    return is_good;
+    return is_valid;
 }
 
 static char *
@@ -237,7 +238,7 @@ write_pair(struct maker *m, struct cert_pair *ret_pair)
     enum status st = ST_OK;
     if (cert == NULL || key == NULL || PEM_write_bio_X509(cert, m->cert) != 1 ||
         PEM_write_bio_PrivateKey(key, m->key, NULL, NULL, 0, NULL, NULL) != 1) {
-        st = complain(m->why, "writing PEM");
+        st = complain(m->reason, "writing PEM");
     } else {
         ret_pair->cert_pem = take_text(cert);
         ret_pair->key_pem = take_text(key);
@@ -256,7 +257,7 @@ make(struct maker *m, struct cert_pair *ret_pair)
         X509_set_pubkey(m->cert, m->key) != 1 || !set_serial(m->cert) ||
         !set_subject(m) || !set_validity(m) || !add_extensions(m) ||
         X509_sign(m->cert, m->ca != NULL ? m->ca_key : m->key, EVP_sha256()) == 0)
-        return complain(m->why, "the certificate cannot be made");
+        return complain(m->reason, "the certificate cannot be made");
     return write_pair(m, ret_pair);
 }
 
@@ -264,13 +265,13 @@ enum status
 cert_make(const struct cert_request *request,
           const char *ca_cert_pem,
           const char *ca_key_pem,
-          char why[CERT_WHY_MAX],
+          char reason[CERT_REASON_MAX],
           struct cert_pair *ret_pair)
 {
-    struct maker m = {.request = request, .why = why};
-    why[0] = '\0';
+    struct maker m = {.request = request, .reason = reason};
+    reason[0] = '\0';
     ERR_clear_error();
-    enum status st = check_request(request, why);
+    enum status st = check_request(request, reason);
     if (st == ST_OK && request->kind != CERT_CA)
         st = read_ca(&m, ca_cert_pem, ca_key_pem);
     if (st == ST_OK)
@@ -286,17 +287,17 @@ enum status
 cert_make_node(uint64_t id,
                const char *ca_cert_file,
                const char *ca_key_file,
-               char why[CERT_WHY_MAX],
+               char reason[CERT_REASON_MAX],
                struct cert_pair *ret_pair)
 {
     const struct cert_request request = {.kind = CERT_NODE, .node_id = id};
     char *cert = NULL;
     char *key = NULL;
-    enum status st = cert_read_file(ca_cert_file, why, &cert);
+    enum status st = cert_read_file(ca_cert_file, reason, &cert);
     if (st == ST_OK)
-        st = cert_read_file(ca_key_file, why, &key);
+        st = cert_read_file(ca_key_file, reason, &key);
     if (st == ST_OK)
-        st = cert_make(&request, cert, key, why, ret_pair);
+        st = cert_make(&request, cert, key, reason, ret_pair);
     if (key != NULL)
         OPENSSL_cleanse(key, strlen(key));
     mem_free(key);
@@ -342,12 +343,12 @@ cert_pair_fini(struct cert_pair *pair)
 }
 
 enum status
-cert_read_file(const char *path, char why[CERT_WHY_MAX], char **ret_text)
+cert_read_file(const char *path, char reason[CERT_REASON_MAX], char **ret_text)
 {
     struct bytes text = {0};
     enum status st = file_read(path, FILE_BYTES_MAX, &text);
     if (st != ST_OK) {
-        (void)snprintf(why, CERT_WHY_MAX, "%.180s: %s", path,
+        (void)snprintf(reason, CERT_REASON_MAX, "%.180s: %s", path,
                        strerror(st == ST_RANGE ? EFBIG : errno));
         bytes_fini(&text);
         return ST_IO;

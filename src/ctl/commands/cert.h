@@ -8,7 +8,7 @@
 #include "base/bytes.h"
 
 #define CERT_NAMES_MAX    32
-#define CERT_WHY_MAX      256
+#define CERT_REASON_MAX   256
 #define CERT_CA_DAYS      3650 /* unless something else is asked for */
 #define CERT_NODE_DAYS    365
 #define CERT_DAYS_MAX     36500
@@ -18,7 +18,7 @@
 enum cert_kind {
     CERT_CA,
     CERT_NODE,   /* between nodes: serverAuth and clientAuth */
-    CERT_CLIENT, /* of the client port: serverAuth */
+    CERT_SERVER, /* of the client port: serverAuth */
 };
 
 /* What to make. Texts are borrowed. */
@@ -43,13 +43,13 @@ struct cert_pair {
 enum status cert_make(const struct cert_request *request,
                       const char *ca_cert_pem,
                       const char *ca_key_pem,
-                      char why[CERT_WHY_MAX],
+                      char reason[CERT_REASON_MAX],
                       struct cert_pair *ret_pair) MUST_USE;
 /* A certificate of node id, signed by the CA in two files. ST_INVALID, ST_IO: why. */
 enum status cert_make_node(uint64_t id,
                            const char *ca_cert_file,
                            const char *ca_key_file,
-                           char why[CERT_WHY_MAX],
+                           char reason[CERT_REASON_MAX],
                            struct cert_pair *ret_pair) MUST_USE;
 void cert_pair_fini(struct cert_pair *pair);
 
@@ -58,7 +58,8 @@ void cert_pair_fini(struct cert_pair *pair);
 bool cert_is_trusted(const char *ca_cert_pem, const char *trusted_pem);
 
 /* A whole file of at most a MiB, with a final NUL; the caller frees it (mem_free). */
-enum status
-cert_read_file(const char *path, char why[CERT_WHY_MAX], char **ret_text) MUST_USE;
+enum status cert_read_file(const char *path,
+                           char reason[CERT_REASON_MAX],
+                           char **ret_text) MUST_USE;
 
 #endif

@@ -80,14 +80,14 @@ write_file(const struct options *o, const char *path, const char *text, mode_t m
     int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
     if (fd < 0)
         return fail_file(o, temporary);
-    bool is_good = write_text(fd, text) && fchmod(fd, mode) == 0 && fsync(fd) == 0;
+    bool is_valid = write_text(fd, text) && fchmod(fd, mode) == 0 && fsync(fd) == 0;
     int error = errno;
     (void)close(fd);
     errno = error;
-    if (is_good)
-        is_good = renameat2(AT_FDCWD, temporary, AT_FDCWD, path,
-                            o->is_sure ? 0 : RENAME_NOREPLACE) == 0;
-    if (is_good)
+    if (is_valid)
+        is_valid = renameat2(AT_FDCWD, temporary, AT_FDCWD, path,
+                             o->is_sure ? 0 : RENAME_NOREPLACE) == 0;
+    if (is_valid)
         return CTL_DONE;
     enum ctl_exit code = fail_file(o, path);
     (void)unlink(temporary);
@@ -95,7 +95,7 @@ write_file(const struct options *o, const char *path, const char *text, mode_t m
 }
 
 static void
-answer(const struct options *o, const struct paths *p, const char *pem)
+reply(const struct options *o, const struct paths *p, const char *pem)
 {
     struct bytes json = {0};
     struct bytes text = {0};
@@ -109,7 +109,7 @@ answer(const struct options *o, const struct paths *p, const char *pem)
     json_object_end(&w);
     bytes_printf(&text, "%s\n%s\n", p->cert, p->key);
     bytes_put(&text, about.data, about.size);
-    ctl_answer(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
+    ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
     bytes_fini(&json);
     bytes_fini(&text);
     bytes_fini(&about);
@@ -123,16 +123,16 @@ make(const struct options *o,
      const char *ca_cert,
      const char *ca_key)
 {
-    char why[CERT_WHY_MAX];
+    char reason[CERT_REASON_MAX];
     struct cert_pair pair = {0};
-    enum status st = cert_make(request, ca_cert, ca_key, why, &pair);
+    enum status st = cert_make(request, ca_cert, ca_key, reason, &pair);
     if (st != ST_OK)
-        return ctl_fail(o, st == ST_RANGE ? CTL_USAGE : CTL_FAILED, "%s", why);
+        return ctl_fail(o, st == ST_RANGE ? CTL_USAGE : CTL_FAILED, "%s", reason);
     enum ctl_exit code = write_file(o, paths->key, pair.key_pem, 0600);
     if (code == CTL_DONE)
         code = write_file(o, paths->cert, pair.cert_pem, 0644);
     if (code == CTL_DONE)
-        answer(o, paths, pair.cert_pem);
+        reply(o, paths, pair.cert_pem);
     cert_pair_fini(&pair);
     return code;
 }
@@ -158,7 +158,7 @@ split_names(const struct options *o, char *copy, struct cert_request *r)
 static enum ctl_exit
 make_signed(const struct options *o, struct cert_request *r, const char *name)
 {
-    char why[CERT_WHY_MAX];
+    char reason[CERT_REASON_MAX];
     struct paths paths;
     char *ca_cert = NULL;
     char *ca_key = NULL;
@@ -173,9 +173,9 @@ make_signed(const struct options *o, struct cert_request *r, const char *name)
         code = ctl_check_file(o, o->ca_cert);
     if (code == CTL_DONE)
         code = ctl_check_file(o, o->ca_key);
-    if (code == CTL_DONE && (cert_read_file(o->ca_cert, why, &ca_cert) != ST_OK ||
-                             cert_read_file(o->ca_key, why, &ca_key) != ST_OK))
-        code = ctl_fail(o, CTL_FAILED, "%s", why);
+    if (code == CTL_DONE && (cert_read_file(o->ca_cert, reason, &ca_cert) != ST_OK ||
+                             cert_read_file(o->ca_key, reason, &ca_key) != ST_OK))
+        code = ctl_fail(o, CTL_FAILED, "%s", reason);
     if (code == CTL_DONE)
         code = set_paths(o, o->out, name, &paths);
     if (code == CTL_DONE)
@@ -194,9 +194,9 @@ ctl_cert_ca(const struct options *o, int argc, char **argv)
     struct cert_request request = {.kind = CERT_CA, .days = o->days};
     struct paths paths;
     char common[CERT_COMMON_BYTES + 1];
-    char folder[PATH_MAX];
-    (void)snprintf(folder, sizeof folder, "%s", argv[0]);
-    const char *name = basename(folder);
+    char dir[PATH_MAX];
+    (void)snprintf(dir, sizeof dir, "%s", argv[0]);
+    const char *name = basename(dir);
     if (name[0] != '/' && name[0] != '.' && strlen(name) <= CA_NAME_BYTES &&
         utf8_is_valid(slice_from_text(name))) {
         (void)snprintf(common, sizeof common, "Holdfast CA %.48s", name);
@@ -224,9 +224,9 @@ ctl_cert_node(const struct options *o, int argc, char **argv)
 }
 
 enum ctl_exit
-ctl_cert_client_tls(const struct options *o, int argc, char **argv)
+ctl_cert_server(const struct options *o, int argc, char **argv)
 {
-    struct cert_request request = {.kind = CERT_CLIENT};
+    struct cert_request request = {.kind = CERT_SERVER};
     (void)argc;
     (void)argv;
     if (o->dns == NULL)
@@ -238,7 +238,7 @@ ctl_cert_client_tls(const struct options *o, int argc, char **argv)
 enum ctl_exit
 ctl_cert_show(const struct options *o, int argc, char **argv)
 {
-    char why[CERT_WHY_MAX];
+    char reason[CERT_REASON_MAX];
     char *pem = NULL;
     struct bytes json = {0};
     struct bytes text = {0};
@@ -247,8 +247,8 @@ ctl_cert_show(const struct options *o, int argc, char **argv)
     enum ctl_exit code = ctl_check_file(o, argv[0]);
     if (code != CTL_DONE)
         return code;
-    if (cert_read_file(argv[0], why, &pem) != ST_OK)
-        return ctl_fail(o, CTL_FAILED, "%s", why);
+    if (cert_read_file(argv[0], reason, &pem) != ST_OK)
+        return ctl_fail(o, CTL_FAILED, "%s", reason);
     json_write_begin(&w, &json);
     json_object_begin(&w, NULL);
     json_put_string(&w, "file", argv[0]);
@@ -257,7 +257,7 @@ ctl_cert_show(const struct options *o, int argc, char **argv)
     if (count == 0)
         code = ctl_fail(o, CTL_FAILED, "%s: there is no certificate in it", argv[0]);
     else
-        ctl_answer(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
+        ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
     bytes_fini(&json);
     bytes_fini(&text);
     mem_free(pem);

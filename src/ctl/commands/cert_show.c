@@ -98,9 +98,9 @@ put_times(const X509 *cert, struct json_writer *w, struct bytes *text)
     char to[32] = "";
     int64_t days = 0;
     int64_t before = 0;
-    bool is_good = time_text(X509_get0_notBefore(cert), from, &before) &&
-                   time_text(X509_get0_notAfter(cert), to, &days);
-    bool is_over = !is_good || X509_cmp_current_time(X509_get0_notAfter(cert)) < 0;
+    bool is_valid = time_text(X509_get0_notBefore(cert), from, &before) &&
+                    time_text(X509_get0_notAfter(cert), to, &days);
+    bool is_over = !is_valid || X509_cmp_current_time(X509_get0_notAfter(cert)) < 0;
     json_put_string(w, "not_before", from);
     json_put_string(w, "not_after", to);
     json_put_i64(w, "days_left", days);

@@ -30,12 +30,12 @@ struct change {
     bool must_catch_up; /* also when the node says that it is done */
     struct progress progress;
     /* the last answer */
-    struct control_answer answer;
+    struct control_reply reply;
     char state[32];
     uint64_t leader; /* who answered */
     uint64_t lag;
-    uint64_t most_lag;
-    uint64_t least_lag;
+    uint64_t max_lag;
+    uint64_t min_lag;
     bool is_done;
     bool is_up;
     bool has_caught_up;
@@ -50,17 +50,17 @@ pause_a_while(void)
 }
 
 static void
-read_answer(struct change *c)
+read_reply(struct change *c)
 {
     struct json_object o;
     json_object_init(&o);
-    (void)json_parse(&o, slice_of(c->answer.json.data, c->answer.json.size));
-    struct slice state = answer_text(&o, "state");
-    c->is_done = answer_bool(&o, "done");
-    c->is_up = answer_bool(&o, "connected");
-    c->has_caught_up = answer_bool(&o, "caught_up");
-    c->lag = answer_u64(&o, "lag");
-    c->leader = answer_u64(&o, "leader");
+    (void)json_parse(&o, slice_of(c->reply.json.data, c->reply.json.size));
+    struct slice state = reply_text(&o, "state");
+    c->is_done = reply_bool(&o, "done");
+    c->is_up = reply_bool(&o, "connected");
+    c->has_caught_up = reply_bool(&o, "caught_up");
+    c->lag = reply_u64(&o, "lag");
+    c->leader = reply_u64(&o, "leader");
     (void)snprintf(c->state, sizeof c->state, "%.*s", (int)state.size,
                    (const char *)state.data);
     json_object_fini(&o);
@@ -69,8 +69,8 @@ read_answer(struct change *c)
 static bool
 is_over(const struct change *c)
 {
-    if (c->answer.exit != CTL_DONE)
-        return c->answer.exit != CTL_NO_LEADER;
+    if (c->reply.exit != CTL_DONE)
+        return c->reply.exit != CTL_NO_LEADER;
     return c->is_done && (!c->must_catch_up || c->has_caught_up);
 }
 
@@ -80,20 +80,20 @@ ask(struct change *c, enum ctl_exit *ret_code)
 {
     char state[sizeof c->state];
     memcpy(state, c->state, sizeof state);
-    control_answer_fini(&c->answer);
-    *ret_code = control_ask(c->o, c->count, c->words, &c->answer);
+    control_reply_fini(&c->reply);
+    *ret_code = control_request(c->o, c->count, c->words, &c->reply);
     if (*ret_code != CTL_DONE)
         return false;
-    read_answer(c);
+    read_reply(c);
     bool is_catching = c->is_up && c->lag > 0;
-    if (strcmp(state, c->state) != 0 || (is_catching && c->lag < c->least_lag)) {
+    if (strcmp(state, c->state) != 0 || (is_catching && c->lag < c->min_lag)) {
         c->moved_ms = now_monotonic_ms();
-        c->least_lag = c->lag;
+        c->min_lag = c->lag;
     }
-    if (is_catching && c->lag > c->most_lag)
-        c->most_lag = c->lag;
+    if (is_catching && c->lag > c->max_lag)
+        c->max_lag = c->lag;
     if (is_catching)
-        ctl_progress_update(&c->progress, c->most_lag - c->lag, c->most_lag);
+        ctl_progress_update(&c->progress, c->max_lag - c->lag, c->max_lag);
     return !is_over(c) && !c->o->has_no_wait;
 }
 
@@ -103,8 +103,8 @@ give_up(struct change *c)
 {
     const struct options *o = c->o;
     unsigned long long secs = (unsigned long long)o->timeout_secs;
-    if (c->answer.exit == CTL_NO_LEADER)
-        return control_print(o, &c->answer);
+    if (c->reply.exit == CTL_NO_LEADER)
+        return control_print(o, &c->reply);
     if (strcmp(c->state, "apart") == 0 || (c->must_catch_up && !c->is_up))
         return ctl_fail(o, CTL_TIMEOUT,
                         "node %s is not reached%s%s for %llu s: does holdfastd run "
@@ -118,7 +118,7 @@ give_up(struct change *c)
     return ctl_fail(o, CTL_TIMEOUT,
                     "%.*s; nothing changed for %llu s: see to it, then give this "
                     "command again",
-                    (int)c->answer.text.size, (const char *)c->answer.text.data, secs);
+                    (int)c->reply.text.size, (const char *)c->reply.text.data, secs);
 }
 
 /* Until it is done. What the last answer said is printed when is_last, or failed. */
@@ -132,15 +132,15 @@ drive(struct change *c, bool is_last)
         if (now_monotonic_ms() - c->moved_ms > c->o->timeout_secs * 1000) {
             ctl_progress_end(&c->progress);
             code = give_up(c);
-            control_answer_fini(&c->answer);
+            control_reply_fini(&c->reply);
             return code;
         }
         pause_a_while();
     }
     ctl_progress_end(&c->progress);
-    if (code == CTL_DONE && (is_last || c->answer.exit != CTL_DONE))
-        code = control_print(c->o, &c->answer);
-    control_answer_fini(&c->answer);
+    if (code == CTL_DONE && (is_last || c->reply.exit != CTL_DONE))
+        code = control_print(c->o, &c->reply);
+    control_reply_fini(&c->reply);
     return code;
 }
 
@@ -191,17 +191,17 @@ ctl_cluster_replace(const struct options *o, int argc, char **argv)
 static enum ctl_exit
 check_authority(const struct options *o, const struct bytes *json)
 {
-    char why[CERT_WHY_MAX];
+    char reason[CERT_REASON_MAX];
     char *ca_cert = NULL;
     struct bytes trusted = {0};
     struct json_object invite;
     enum ctl_exit code = CTL_DONE;
     json_object_init(&invite);
     (void)json_parse(&invite, slice_of(json->data, json->size));
-    enum status st = json_unescape(answer_text(&invite, "ca"), &trusted);
+    enum status st = json_unescape(reply_text(&invite, "ca"), &trusted);
     bytes_put_u8(&trusted, 0);
-    if (cert_read_file(o->ca_cert, why, &ca_cert) != ST_OK)
-        code = ctl_fail(o, CTL_FAILED, "%s", why);
+    if (cert_read_file(o->ca_cert, reason, &ca_cert) != ST_OK)
+        code = ctl_fail(o, CTL_FAILED, "%s", reason);
     else if (st != ST_OK || !cert_is_trusted(ca_cert, (const char *)trusted.data))
         code = ctl_fail(o, CTL_FAILED,
                         "%s is not among the authorities of the node's cluster-ca: the "
@@ -217,7 +217,7 @@ static enum ctl_exit
 add_certificate(const struct options *o, const char *id, struct bytes *json)
 {
     struct cert_pair pair = {0};
-    char why[CERT_WHY_MAX];
+    char reason[CERT_REASON_MAX];
     struct json_writer w = {.out = json, .need_comma = true};
     /* The node has looked at the id. */
     enum ctl_exit code = ctl_check_file(o, o->ca_cert);
@@ -227,9 +227,9 @@ add_certificate(const struct options *o, const char *id, struct bytes *json)
         code = check_authority(o, json);
     if (code != CTL_DONE)
         return code;
-    if (cert_make_node(strtoull(id, NULL, 10), o->ca_cert, o->ca_key, why, &pair) !=
+    if (cert_make_node(strtoull(id, NULL, 10), o->ca_cert, o->ca_key, reason, &pair) !=
         ST_OK)
-        return ctl_fail(o, CTL_FAILED, "%s", why);
+        return ctl_fail(o, CTL_FAILED, "%s", reason);
     json->size--; /* the closing brace */
     json_put_string(&w, "cert", pair.cert_pem);
     json_put_string(&w, "key", pair.key_pem);
@@ -241,13 +241,13 @@ add_certificate(const struct options *o, const char *id, struct bytes *json)
 static enum ctl_exit
 write_invite(const struct options *o, const struct bytes *json)
 {
-    enum status st = file_make(o->out, slice_of(json->data, json->size));
+    enum status st = file_create(o->out, slice_of(json->data, json->size));
     if (st != ST_OK)
         return ctl_fail_file(o, o->out);
     struct bytes text = {0};
-    struct bytes answer = {0};
+    struct bytes reply = {0};
     struct json_writer w;
-    json_write_begin(&w, &answer);
+    json_write_begin(&w, &reply);
     json_object_begin(&w, NULL);
     json_put_string(&w, "invite", o->out);
     json_object_end(&w);
@@ -257,9 +257,9 @@ write_invite(const struct options *o, const struct bytes *json)
                  o->out,
                  o->ca_key != NULL ? "; it holds a private key: keep it as one" : "",
                  o->out);
-    ctl_answer(o, slice_of(answer.data, answer.size), slice_of(text.data, text.size));
+    ctl_reply(o, slice_of(reply.data, reply.size), slice_of(text.data, text.size));
     bytes_fini(&text);
-    bytes_fini(&answer);
+    bytes_fini(&reply);
     return CTL_DONE;
 }
 
@@ -267,7 +267,7 @@ enum ctl_exit
 ctl_cluster_invite(const struct options *o, int argc, char **argv)
 {
     const char *words[4] = {"cluster", "invite", argv[0], argv[1]};
-    struct control_answer answer;
+    struct control_reply reply;
     (void)argc;
     if ((o->ca_cert == NULL) != (o->ca_key == NULL))
         return ctl_fail(o, CTL_USAGE, "--ca-cert and --ca-key go together");
@@ -275,18 +275,18 @@ ctl_cluster_invite(const struct options *o, int argc, char **argv)
         return ctl_fail(o, CTL_USAGE,
                         "--out is needed: an invitation with a private key is not for "
                         "a terminal");
-    enum ctl_exit code = control_ask(o, 4, words, &answer);
+    enum ctl_exit code = control_request(o, 4, words, &reply);
     if (code != CTL_DONE)
         return code;
-    if (answer.exit == CTL_DONE && o->ca_key != NULL)
-        code = add_certificate(o, argv[0], &answer.json);
-    if (answer.exit != CTL_DONE)
-        code = control_print(o, &answer);
+    if (reply.exit == CTL_DONE && o->ca_key != NULL)
+        code = add_certificate(o, argv[0], &reply.json);
+    if (reply.exit != CTL_DONE)
+        code = control_print(o, &reply);
     else if (code == CTL_DONE && o->out != NULL)
-        code = write_invite(o, &answer.json);
+        code = write_invite(o, &reply.json);
     else if (code == CTL_DONE)
-        ctl_answer(o, slice_of(answer.json.data, answer.json.size),
-                   slice_of(answer.json.data, answer.json.size));
-    control_answer_fini(&answer);
+        ctl_reply(o, slice_of(reply.json.data, reply.json.size),
+                  slice_of(reply.json.data, reply.json.size));
+    control_reply_fini(&reply);
     return code;
 }

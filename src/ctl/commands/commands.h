@@ -17,10 +17,10 @@ enum ctl_exit ctl_subscription_list(const struct options *o, int argc, char **ar
 enum ctl_exit ctl_replay_list(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_replay_start(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_replay_watch(const struct options *o, int argc, char **argv);
-enum ctl_exit ctl_run_list(const struct options *o, int argc, char **argv);
-enum ctl_exit ctl_run_redrive(const struct options *o, int argc, char **argv);
-enum ctl_exit ctl_run_move(const struct options *o, int argc, char **argv);
-enum ctl_exit ctl_run_watch(const struct options *o, int argc, char **argv);
+enum ctl_exit ctl_task_list(const struct options *o, int argc, char **argv);
+enum ctl_exit ctl_task_redrive(const struct options *o, int argc, char **argv);
+enum ctl_exit ctl_task_move(const struct options *o, int argc, char **argv);
+enum ctl_exit ctl_task_watch(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_data_init(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_data_check(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_data_repair(const struct options *o, int argc, char **argv);
@@ -36,7 +36,7 @@ enum ctl_exit ctl_backup_verify(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_restore(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_cert_ca(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_cert_node(const struct options *o, int argc, char **argv);
-enum ctl_exit ctl_cert_client_tls(const struct options *o, int argc, char **argv);
+enum ctl_exit ctl_cert_server(const struct options *o, int argc, char **argv);
 enum ctl_exit ctl_cert_show(const struct options *o, int argc, char **argv);
 
 /* Commands that publish and subscribe, as the table calls them; argv is what follows

@@ -18,7 +18,7 @@
 
 #define AFTER_NEWEST    INT64_MAX
 #define AGAIN_MS        100 /* after a break; doubled with each try */
-#define AGAIN_MOST_MS   2000
+#define AGAIN_MAX_MS    2000
 #define FOLLOW_PAUSE_MS 1000
 
 struct reading {
@@ -96,15 +96,15 @@ put_line(struct bytes *out, struct json_object *event)
 {
     static const char *const names[] = {"name", "topic", "by",
                                         "who",  "via",   "dropped_before"};
-    bytes_printf(out, "%llu ", (unsigned long long)answer_u64(event, "number"));
-    put_time(out, answer_u64(event, "at_ms"));
+    bytes_printf(out, "%llu ", (unsigned long long)reply_u64(event, "number"));
+    put_time(out, reply_u64(event, "at_ms"));
     bytes_put_u8(out, ' ');
-    bytes_put_slice(out, answer_text(event, "action"));
+    bytes_put_slice(out, reply_text(event, "action"));
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
         if (json_find(event, names[i]) != NULL)
             put_member(out, json_find(event, names[i]));
     const struct json_member *details = json_find(event, "details");
-    if (details != NULL && answer_parse(details->value, event))
+    if (details != NULL && reply_parse(details->value, event))
         for (size_t i = 0; i < event->count; i++)
             put_member(out, &event->members[i]);
 }
@@ -112,20 +112,20 @@ put_line(struct bytes *out, struct json_object *event)
 static void
 print_page(const struct options *o, struct reading *r)
 {
-    struct slice rest = answer_array(&r->admin.fields, "events");
+    struct slice rest = reply_array(&r->admin.fields, "events");
     struct slice json;
     struct json_object event;
     struct bytes line = {0};
     json_object_init(&event);
-    for (; r->left > 0 && answer_next(&rest, &json); r->left--) {
+    for (; r->left > 0 && reply_next(&rest, &json); r->left--) {
         bytes_clear(&line);
-        if (answer_parse(json, &event))
+        if (reply_parse(json, &event))
             put_line(&line, &event);
-        ctl_answer_line(o, json, slice_of(line.data, line.size));
+        ctl_reply_line(o, json, slice_of(line.data, line.size));
     }
     bytes_fini(&line);
     json_object_fini(&event);
-    uint64_t last = answer_u64(&r->admin.fields, "last");
+    uint64_t last = reply_u64(&r->admin.fields, "last");
     if (r->after == AFTER_NEWEST)
         ctl_note(o, "waiting for notices after number %llu", (unsigned long long)last);
     r->after = (int64_t)last;
@@ -148,7 +148,8 @@ ask_page(struct reading *r)
         json_put_string(&w, "name", r->name);
     json_object_end(&w);
     r->admin.is_for_events = true;
-    enum ctl_exit code = admin_ask(&r->admin, slice_of(request.data, request.size));
+    enum ctl_exit code =
+        admin_send_request(&r->admin, slice_of(request.data, request.size));
     bytes_fini(&request);
     return code;
 }
@@ -160,7 +161,7 @@ try_page(const struct options *o, struct reading *r, bool is_anew)
     struct options quiet = *o;
     enum ctl_exit code = CTL_DONE;
     quiet.is_json = false;
-    ctl_hush(o, true);
+    ctl_silence(o, true);
     r->admin.options = &quiet;
     if (is_anew) {
         admin_end(&r->admin);
@@ -169,7 +170,7 @@ try_page(const struct options *o, struct reading *r, bool is_anew)
     if (code == CTL_DONE)
         code = ask_page(r);
     r->admin.options = o;
-    ctl_hush(o, false);
+    ctl_silence(o, false);
     return code;
 }
 
@@ -190,19 +191,19 @@ next_page(const struct options *o, struct reading *r)
     uint64_t end_ms = now_monotonic_ms() + 1000 * o->reconnect_secs;
     uint64_t pause_ms = AGAIN_MS;
     enum ctl_exit code = CTL_UNREACHABLE;
-    ctl_note_outage(o, o->state->hushed);
+    ctl_note_outage(o, o->state->silenced);
     while (now_monotonic_ms() + pause_ms < end_ms) {
         (void)poll(NULL, 0, (int)pause_ms);
-        pause_ms = 2 * pause_ms < AGAIN_MOST_MS ? 2 * pause_ms : AGAIN_MOST_MS;
+        pause_ms = 2 * pause_ms < AGAIN_MAX_MS ? 2 * pause_ms : AGAIN_MAX_MS;
         code = try_page(o, r, true);
         if (code == CTL_DONE)
             return CTL_DONE;
         if (code == CTL_FAILED) /* what a node says while it stops */
             code = CTL_UNREACHABLE;
         if (!may_pass(code))
-            return ctl_fail(o, code, "cannot connect again: %s", o->state->hushed);
+            return ctl_fail(o, code, "cannot connect again: %s", o->state->silenced);
     }
-    return ctl_fail_outage(o, code, o->state->hushed);
+    return ctl_fail_outage(o, code, o->state->silenced);
 }
 
 static enum ctl_exit
@@ -216,7 +217,7 @@ run(const struct options *o, const char *cmd, const char *name)
     if (code == CTL_DONE)
         code = ask_page(&r);
     while (code == CTL_DONE) { /* bound: the events, or whoever reads them */
-        bool has_more = answer_bool(&r.admin.fields, "more");
+        bool has_more = reply_bool(&r.admin.fields, "more");
         print_page(o, &r);
         if (ferror(stdout) != 0)
             code = CTL_FAILED;
@@ -237,7 +238,7 @@ ctl_audit(const struct options *o, int argc, char **argv)
 }
 
 enum ctl_exit
-ctl_notices(const struct options *o, int argc, char **argv)
+ctl_notifications(const struct options *o, int argc, char **argv)
 {
     return run(o, "notifications", argc > 0 ? argv[0] : NULL);
 }

@@ -16,7 +16,7 @@ enum cell {
 };
 
 struct column {
-    const char *head;
+    const char *header;
     const char *key;
     enum cell kind;
 };
@@ -76,16 +76,16 @@ static const struct list KEYS = {
      {"allows", "allow", CELL_TEXT}},
     3};
 
-static const struct list RUNS = {{"task", "list"},
-                                 "tasks",
-                                 {{"task", "task", CELL_TEXT},
-                                  {"queue", "queue", CELL_TEXT},
-                                  {"kind", "kind", CELL_TEXT},
-                                  {"state", "state", CELL_TEXT},
-                                  {"moved", "moved", CELL_NUMBER},
-                                  {"of", "total", CELL_NUMBER},
-                                  {"started (UTC)", "started_ms", CELL_TIME}},
-                                 7};
+static const struct list TASKS = {{"task", "list"},
+                                  "tasks",
+                                  {{"task", "task", CELL_TEXT},
+                                   {"queue", "queue", CELL_TEXT},
+                                   {"kind", "kind", CELL_TEXT},
+                                   {"state", "state", CELL_TEXT},
+                                   {"moved", "moved", CELL_NUMBER},
+                                   {"of", "total", CELL_NUMBER},
+                                   {"started (UTC)", "started_ms", CELL_TIME}},
+                                  7};
 
 static const struct list TOPICS = {{"topic", "list"},
                                    "topics",
@@ -123,10 +123,10 @@ static void
 put_cell(struct grid *g, const struct json_object *row, const struct column *c)
 {
     char time[TERMINAL_TIME_BYTES];
-    uint64_t number = answer_u64(row, c->key);
+    uint64_t number = reply_u64(row, c->key);
     switch (c->kind) {
     case CELL_TEXT:
-        grid_put(g, answer_text(row, c->key));
+        grid_put(g, reply_text(row, c->key));
         break;
     case CELL_NUMBER:
         if (json_find(row, c->key) != NULL)
@@ -135,7 +135,7 @@ put_cell(struct grid *g, const struct json_object *row, const struct column *c)
             grid_put_text(g, "-");
         break;
     case CELL_YES:
-        grid_put_text(g, answer_bool(row, c->key) ? "yes" : "NO");
+        grid_put_text(g, reply_bool(row, c->key) ? "yes" : "NO");
         break;
     case CELL_TIME:
         terminal_time(number / 1000, time);
@@ -146,49 +146,49 @@ put_cell(struct grid *g, const struct json_object *row, const struct column *c)
 
 /* The node's own text when there are no rows. */
 static void
-make_table(const struct list *l, struct control_answer *a)
+make_table(const struct list *l, struct control_reply *a)
 {
-    struct json_object whole;
+    struct json_object complete;
     struct json_object row;
     struct slice element;
     struct grid g;
     uint32_t right_mask = 0;
-    json_object_init(&whole);
+    json_object_init(&complete);
     json_object_init(&row);
     for (size_t i = 0; i < l->count; i++)
         right_mask |= l->columns[i].kind == CELL_NUMBER ? 1u << i : 0;
     grid_init(&g, l->count, right_mask);
     for (size_t i = 0; i < l->count; i++)
-        grid_put_text(&g, l->columns[i].head);
-    (void)json_parse(&whole, slice_of(a->json.data, a->json.size));
-    struct slice rest = answer_array(&whole, l->array);
-    while (answer_next(&rest, &element)) /* bound: the array */
+        grid_put_text(&g, l->columns[i].header);
+    (void)json_parse(&complete, slice_of(a->json.data, a->json.size));
+    struct slice rest = reply_array(&complete, l->array);
+    while (reply_next(&rest, &element)) /* bound: the array */
         if (json_parse(&row, element) == JSON_IS_OBJECT)
             for (size_t i = 0; i < l->count; i++)
                 put_cell(&g, &row, &l->columns[i]);
     if (g.cells > l->count) {
         bytes_clear(&a->text);
         grid_write(&g, terminal_width(STDOUT_FILENO), &a->text);
-        struct slice note = answer_text(&whole, "note"); /* plain text */
+        struct slice note = reply_text(&complete, "note"); /* plain text */
         if (note.size > 0)
             bytes_printf(&a->text, "\n%.*s", (int)note.size, (const char *)note.data);
     }
     grid_fini(&g);
     json_object_fini(&row);
-    json_object_fini(&whole);
+    json_object_fini(&complete);
 }
 
 static enum ctl_exit
 run_list(const struct options *o, const struct list *l)
 {
-    struct control_answer answer;
-    enum ctl_exit code = control_ask(o, 2, l->words, &answer);
+    struct control_reply reply;
+    enum ctl_exit code = control_request(o, 2, l->words, &reply);
     if (code != CTL_DONE)
         return code;
-    if (!o->is_json && answer.exit == CTL_DONE)
-        make_table(l, &answer);
-    code = control_print(o, &answer);
-    control_answer_fini(&answer);
+    if (!o->is_json && reply.exit == CTL_DONE)
+        make_table(l, &reply);
+    code = control_print(o, &reply);
+    control_reply_fini(&reply);
     return code;
 }
 
@@ -233,11 +233,11 @@ ctl_key_list(const struct options *o, int argc, char **argv)
 }
 
 enum ctl_exit
-ctl_run_list(const struct options *o, int argc, char **argv)
+ctl_task_list(const struct options *o, int argc, char **argv)
 {
     (void)argc;
     (void)argv;
-    return run_list(o, &RUNS);
+    return run_list(o, &TASKS);
 }
 
 enum ctl_exit

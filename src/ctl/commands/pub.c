@@ -52,33 +52,34 @@ publish_text(const struct options *o,
 
 /* The id, or how many got a copy; with --json as the queue has said it. */
 static void
-print_receipt(const struct options *o, const struct holdfast_receipt *receipt)
+print_logged_reply(const struct options *o,
+                   const struct holdfast_publish_result *logged_reply)
 {
     char text[HOLDFAST_ID_SIZE];
     char json[128];
     if (o->is_copy) {
-        (void)snprintf(text, sizeof text, "%u", receipt->subscribers);
+        (void)snprintf(text, sizeof text, "%u", logged_reply->subscribers);
         (void)snprintf(json, sizeof json,
                        "{\"status\":\"Success.\",\"subscribers\":%s}", text);
     } else {
-        (void)snprintf(text, sizeof text, "%s", receipt->id);
+        (void)snprintf(text, sizeof text, "%s", logged_reply->id);
         (void)snprintf(json, sizeof json, "{\"id\":\"%s\",\"status\":\"Success.\"}",
                        text);
     }
-    ctl_answer_line(o, slice_from_text(json), slice_from_text(text));
+    ctl_reply_line(o, slice_from_text(json), slice_from_text(text));
 }
 
 static enum ctl_exit
 publish_body(struct pub *p, struct slice body)
 {
     struct holdfast_publication m = publication_of(p->o, body);
-    struct holdfast_receipt receipt;
+    struct holdfast_publish_result logged_reply;
     struct holdfast_error error;
     if (!p->o->is_binary && !utf8_is_valid(body))
         return ctl_fail(p->o, CTL_USAGE, "the body is not UTF-8 text: use --binary");
-    int failure = holdfast_publish(p->library.client, &m, &receipt, &error);
+    int failure = holdfast_publish(p->library.client, &m, &logged_reply, &error);
     if (failure == 0) {
-        print_receipt(p->o, &receipt);
+        print_logged_reply(p->o, &logged_reply);
         p->count++;
         return CTL_DONE;
     }

@@ -41,13 +41,13 @@ struct top {
     uint64_t past_ms; /* when; 0: there was none */
     uint64_t now_ms;
     bool is_view; /* on a terminal, in its other screen */
-    struct control_answer status;
-    struct control_answer members;
-    struct control_answer queues;
+    struct control_reply status;
+    struct control_reply members;
+    struct control_reply queues;
 };
 
 static bool
-parse(const struct control_answer *a, struct json_object *o)
+parse(const struct control_reply *a, struct json_object *o)
 {
     return a->exit == CTL_DONE &&
            json_parse(o, slice_of(a->json.data, a->json.size)) == JSON_IS_OBJECT;
@@ -56,10 +56,10 @@ parse(const struct control_answer *a, struct json_object *o)
 static void
 forget(struct top *t)
 {
-    control_answer_fini(&t->status);
-    control_answer_fini(&t->members);
-    control_answer_fini(&t->queues);
-    t->status = t->members = t->queues = (struct control_answer){.exit = CTL_FAILED};
+    control_reply_fini(&t->status);
+    control_reply_fini(&t->members);
+    control_reply_fini(&t->queues);
+    t->status = t->members = t->queues = (struct control_reply){.exit = CTL_FAILED};
 }
 
 /* The node itself must answer; the rest may have no leader to answer it. */
@@ -72,11 +72,11 @@ look(struct top *t)
     struct options plain = *t->o; /* --count is ours, not the node's */
     plain.given = 0;
     forget(t);
-    enum ctl_exit code = control_ask(&plain, 2, status, &t->status);
+    enum ctl_exit code = control_request(&plain, 2, status, &t->status);
     if (code == CTL_DONE)
-        code = control_ask(&plain, 2, members, &t->members);
+        code = control_request(&plain, 2, members, &t->members);
     if (code == CTL_DONE)
-        code = control_ask(&plain, 2, queues, &t->queues);
+        code = control_request(&plain, 2, queues, &t->queues);
     t->now_ms = now_monotonic_ms();
     return code;
 }
@@ -94,7 +94,7 @@ rate(const struct top *t, uint64_t before, uint64_t now, uint64_t *ret_rate)
     return true;
 }
 
-struct rates {
+struct top_rates {
     bool is_known;
     uint64_t in;
     uint64_t out;
@@ -106,13 +106,13 @@ compare_names(const void *a, const void *b)
     return strcmp(((const struct past *)a)->name, ((const struct past *)b)->name);
 }
 
-static struct rates
+static struct top_rates
 rates_of(struct top *t, const struct json_object *q)
 {
-    struct slice name = answer_text(q, "queue");
-    uint64_t received = answer_u64(q, "received_total");
-    uint64_t acked = answer_u64(q, "acked_total");
-    struct rates r = {.is_known = false};
+    struct slice name = reply_text(q, "queue");
+    uint64_t received = reply_u64(q, "received_total");
+    uint64_t acked = reply_u64(q, "acked_total");
+    struct top_rates r = {.is_known = false};
     if (name.size == 0 || name.size > LIMIT_QUEUE_NAME_BYTES ||
         t->next_count == LIMIT_QUEUES)
         return r;
@@ -152,37 +152,37 @@ put_rate(struct grid *g, bool is_known, uint64_t value)
 static void
 put_queues(struct top *t, size_t width, struct bytes *out)
 {
-    static const char *const heads[] = {"queue", "messages", "held",   "dead",
-                                        "in/s",  "acked/s",  "clients"};
+    static const char *const headers[] = {"queue", "messages", "held",   "dead",
+                                          "in/s",  "acked/s",  "clients"};
     static const char *const counts[] = {"messages", "unacknowledged", "dead_letter"};
-    struct json_object whole, q;
+    struct json_object complete, q;
     struct grid g;
     struct slice element;
-    json_object_init(&whole);
+    json_object_init(&complete);
     json_object_init(&q);
     grid_init(&g, 7, 0x7e);
     for (size_t i = 0; i < 7; i++)
-        grid_put_text(&g, heads[i]);
-    bool is_there = parse(&t->queues, &whole);
-    struct slice rest = answer_array(&whole, "queues");
-    while (is_there && answer_next(&rest, &element)) { /* bound: the array */
+        grid_put_text(&g, headers[i]);
+    bool is_there = parse(&t->queues, &complete);
+    struct slice rest = reply_array(&complete, "queues");
+    while (is_there && reply_next(&rest, &element)) { /* bound: the array */
         if (json_parse(&q, element) != JSON_IS_OBJECT)
             continue;
-        struct slice kind = answer_text(&q, "kind");
+        struct slice kind = reply_text(&q, "kind");
         if (slice_equal(kind, slice_from_text("dlq")))
             continue; /* its subscription's row has them */
         bool is_topic = slice_equal(kind, slice_from_text("topic"));
-        struct rates r = rates_of(t, &q);
-        grid_put(&g, answer_text(&q, "queue"));
+        struct top_rates r = rates_of(t, &q);
+        grid_put(&g, reply_text(&q, "queue"));
         for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++)
             if (is_topic)
                 grid_put_text(&g, "-");
             else
-                grid_put_u64(&g, answer_u64(&q, counts[i]));
+                grid_put_u64(&g, reply_u64(&q, counts[i]));
         put_rate(&g, r.is_known, r.in);
         put_rate(&g, r.is_known && !is_topic, r.out);
-        grid_put_u64(&g, answer_u64(&q, "publishers") + answer_u64(&q, "subscribers") +
-                             answer_u64(&q, "polls"));
+        grid_put_u64(&g, reply_u64(&q, "publishers") + reply_u64(&q, "subscribers") +
+                             reply_u64(&q, "polls"));
     }
     if (is_there)
         grid_write(&g, width, out);
@@ -191,29 +191,29 @@ put_queues(struct top *t, size_t width, struct bytes *out)
                      (const char *)t->queues.text.data);
     grid_fini(&g);
     json_object_fini(&q);
-    json_object_fini(&whole);
+    json_object_fini(&complete);
 }
 
 /* "full", "slow" or "good" of a node; empty: this node does not know. */
 static const char *
 disk_of(const struct json_object *status, uint64_t id)
 {
-    struct slice rest = answer_array(status, "peers");
+    struct slice rest = reply_array(status, "peers");
     struct slice element;
     struct json_object peer;
     const char *word = "";
-    bool is_leader = answer_u64(status, "leader") == answer_u64(status, "node");
-    if (id == answer_u64(status, "node"))
-        return answer_bool(status, "disk_full")   ? "full"
-               : answer_bool(status, "disk_slow") ? "slow"
-                                                  : "good";
+    bool is_leader = reply_u64(status, "leader") == reply_u64(status, "node");
+    if (id == reply_u64(status, "node"))
+        return reply_bool(status, "disk_full")   ? "full"
+               : reply_bool(status, "disk_slow") ? "slow"
+                                                 : "good";
     json_object_init(&peer);
-    while (is_leader && answer_next(&rest, &element)) /* bound: the array */
+    while (is_leader && reply_next(&rest, &element)) /* bound: the array */
         if (json_parse(&peer, element) == JSON_IS_OBJECT &&
-            answer_u64(&peer, "id") == id)
-            word = answer_bool(&peer, "disk_full")   ? "full"
-                   : answer_bool(&peer, "disk_slow") ? "slow"
-                                                     : "good";
+            reply_u64(&peer, "id") == id)
+            word = reply_bool(&peer, "disk_full")   ? "full"
+                   : reply_bool(&peer, "disk_slow") ? "slow"
+                                                    : "good";
     json_object_fini(&peer);
     return word;
 }
@@ -224,27 +224,28 @@ put_nodes(const struct top *t,
           size_t width,
           struct bytes *out)
 {
-    static const char *const heads[] = {"node", "role", "up", "lag", "disk", "address"};
-    struct json_object whole, m;
+    static const char *const headers[] = {"node", "role", "up",
+                                          "lag",  "disk", "address"};
+    struct json_object complete, m;
     struct grid g;
     struct slice element;
-    json_object_init(&whole);
+    json_object_init(&complete);
     json_object_init(&m);
     grid_init(&g, 6, 1u << 0 | 1u << 3);
     for (size_t i = 0; i < 6; i++)
-        grid_put_text(&g, heads[i]);
-    bool is_there = parse(&t->members, &whole);
-    struct slice rest = answer_array(&whole, "members");
-    while (is_there && answer_next(&rest, &element)) { /* bound: the array */
+        grid_put_text(&g, headers[i]);
+    bool is_there = parse(&t->members, &complete);
+    struct slice rest = reply_array(&complete, "members");
+    while (is_there && reply_next(&rest, &element)) { /* bound: the array */
         if (json_parse(&m, element) != JSON_IS_OBJECT)
             continue;
-        uint64_t id = answer_u64(&m, "id");
+        uint64_t id = reply_u64(&m, "id");
         grid_put_u64(&g, id);
-        grid_put(&g, answer_text(&m, "role"));
-        grid_put_text(&g, answer_bool(&m, "connected") ? "yes" : "no");
-        put_rate(&g, json_find(&m, "lag") != NULL, answer_u64(&m, "lag"));
+        grid_put(&g, reply_text(&m, "role"));
+        grid_put_text(&g, reply_bool(&m, "connected") ? "yes" : "no");
+        put_rate(&g, json_find(&m, "lag") != NULL, reply_u64(&m, "lag"));
         grid_put_text(&g, disk_of(status, id));
-        grid_put(&g, answer_text(&m, "address"));
+        grid_put(&g, reply_text(&m, "address"));
     }
     if (is_there)
         grid_write(&g, width, out);
@@ -253,23 +254,23 @@ put_nodes(const struct top *t,
                      (const char *)t->members.text.data);
     grid_fini(&g);
     json_object_fini(&m);
-    json_object_fini(&whole);
+    json_object_fini(&complete);
 }
 
 static void
-put_picture(struct top *t, size_t width, struct bytes *out)
+put_snapshot_reader(struct top *t, size_t width, struct bytes *out)
 {
     struct json_object status;
     struct slice role;
     json_object_init(&status);
     (void)parse(&t->status, &status);
-    role = answer_text(&status, "role");
+    role = reply_text(&status, "role");
     bytes_printf(out, "node %llu (%.*s), leader %llu, term %llu, applied %llu",
-                 (unsigned long long)answer_u64(&status, "node"), (int)role.size,
+                 (unsigned long long)reply_u64(&status, "node"), (int)role.size,
                  (const char *)role.data,
-                 (unsigned long long)answer_u64(&status, "leader"),
-                 (unsigned long long)answer_u64(&status, "term"),
-                 (unsigned long long)answer_u64(&status, "applied_index"));
+                 (unsigned long long)reply_u64(&status, "leader"),
+                 (unsigned long long)reply_u64(&status, "term"),
+                 (unsigned long long)reply_u64(&status, "applied_index"));
     if (t->is_view)
         bytes_put_text(out, "; q ends");
     bytes_put_text(out, "\n\n");
@@ -282,7 +283,7 @@ put_picture(struct top *t, size_t width, struct bytes *out)
 
 /* The lines that fit, each cleared to its end, so that nothing flickers. */
 static void
-draw(const struct bytes *picture)
+draw(const struct bytes *snapshot_reader)
 {
     struct winsize size = {0};
     size_t lines = 24;
@@ -290,10 +291,12 @@ draw(const struct bytes *picture)
     if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_row > 0)
         lines = size.ws_row;
     (void)fputs(HOME_CLEAR, stdout);
-    for (size_t i = 0; i + 1 < lines && at < picture->size; i++) {
-        const uint8_t *end = memchr(picture->data + at, '\n', picture->size - at);
-        size_t stop = end != NULL ? (size_t)(end - picture->data) : picture->size;
-        (void)fwrite(picture->data + at, 1, stop - at, stdout);
+    for (size_t i = 0; i + 1 < lines && at < snapshot_reader->size; i++) {
+        const uint8_t *end =
+            memchr(snapshot_reader->data + at, '\n', snapshot_reader->size - at);
+        size_t stop =
+            end != NULL ? (size_t)(end - snapshot_reader->data) : snapshot_reader->size;
+        (void)fwrite(snapshot_reader->data + at, 1, stop - at, stdout);
         (void)fputs(CLEAR_LINE "\r\n", stdout);
         at = stop + 1;
     }
@@ -302,7 +305,7 @@ draw(const struct bytes *picture)
 }
 
 static void
-put_answer(struct json_writer *w, const char *key, const struct control_answer *a)
+put_reply(struct json_writer *w, const char *key, const struct control_reply *a)
 {
     if (a->json.size > 0)
         json_put_raw(w, key, slice_of(a->json.data, a->json.size));
@@ -316,17 +319,17 @@ show(struct top *t)
     if (t->o->is_json) {
         json_write_begin(&w, &out);
         json_object_begin(&w, NULL);
-        put_answer(&w, "status", &t->status);
-        put_answer(&w, "members", &t->members);
-        put_answer(&w, "queues", &t->queues);
+        put_reply(&w, "status", &t->status);
+        put_reply(&w, "members", &t->members);
+        put_reply(&w, "queues", &t->queues);
         json_object_end(&w);
-        ctl_answer_line(t->o, slice_of(out.data, out.size), slice_of(NULL, 0));
+        ctl_reply_line(t->o, slice_of(out.data, out.size), slice_of(NULL, 0));
     } else {
-        put_picture(t, t->is_view ? terminal_width(STDOUT_FILENO) : 0, &out);
+        put_snapshot_reader(t, t->is_view ? terminal_width(STDOUT_FILENO) : 0, &out);
         if (t->is_view)
             draw(&out);
         else
-            ctl_answer_line(t->o, slice_of(NULL, 0), slice_of(out.data, out.size));
+            ctl_reply_line(t->o, slice_of(NULL, 0), slice_of(out.data, out.size));
         turn_past(t);
     }
     bytes_fini(&out);

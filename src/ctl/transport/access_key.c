@@ -15,9 +15,9 @@ parse_json(struct slice text, struct admin_key *key)
 {
     struct json_object o;
     json_object_init(&o);
-    bool is_key = answer_parse(text, &o) &&
-                  answer_copy_text(&o, "id", key->id, sizeof key->id) &&
-                  answer_copy_text(&o, "secret", key->secret, sizeof key->secret);
+    bool is_key = reply_parse(text, &o) &&
+                  reply_copy_text(&o, "id", key->id, sizeof key->id) &&
+                  reply_copy_text(&o, "secret", key->secret, sizeof key->secret);
     json_object_fini(&o);
     return is_key && key->id[0] != '\0' && key->secret[0] != '\0';
 }

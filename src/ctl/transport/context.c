@@ -33,8 +33,8 @@ context_fini(struct context *c)
 enum ctl_exit
 context_check_urls(const struct options *o, const char *urls)
 {
-    char why[768];
-    const char *fault = connect_check_urls(urls, why, sizeof why);
+    char reason[768];
+    const char *fault = connect_check_urls(urls, reason, sizeof reason);
     return fault == NULL ? CTL_DONE : ctl_fail(o, CTL_USAGE, "%s", fault);
 }
 
@@ -68,7 +68,7 @@ check_name(const struct options *o, const char *name)
 
 /* "~/.config/holdfast" and what is under it; empty: there is no home. */
 static void
-folder_path(const char *under, char *out, size_t size)
+dir_path(const char *under, char *out, size_t size)
 {
     const char *config = getenv("XDG_CONFIG_HOME");
     const char *home = getenv("HOME");
@@ -86,7 +86,7 @@ context_path(const char *name, char *out, size_t size)
 {
     char under[96];
     (void)snprintf(under, sizeof under, "/contexts/%s.json", name);
-    folder_path(under, out, size);
+    dir_path(under, out, size);
 }
 
 /* A file that nobody else may read or write. */
@@ -115,10 +115,10 @@ read_private(const struct options *o, const char *path, struct bytes *out)
 }
 
 static enum ctl_exit
-make_folders(const struct options *o)
+make_dirs(const struct options *o)
 {
     char path[PATH_MAX];
-    folder_path("/contexts", path, sizeof path);
+    dir_path("/contexts", path, sizeof path);
     if (path[0] == '\0')
         return ctl_fail(o, CTL_FAILED, "HOME is not set");
     for (char *p = path + 1; p != NULL;) { /* bound: the path's parts */
@@ -144,10 +144,10 @@ write_private(const struct options *o, const char *path, struct slice text)
     int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return ctl_fail(o, CTL_DENIED, "%s: %s", temporary, strerror(errno));
-    bool is_good = write(fd, text.data, text.size) == (ssize_t)text.size;
-    is_good = fsync(fd) == 0 && is_good;
-    is_good = close(fd) == 0 && is_good;
-    if (is_good && rename(temporary, path) == 0)
+    bool is_valid = write(fd, text.data, text.size) == (ssize_t)text.size;
+    is_valid = fsync(fd) == 0 && is_valid;
+    is_valid = close(fd) == 0 && is_valid;
+    if (is_valid && rename(temporary, path) == 0)
         return CTL_DONE;
     int error = errno;
     (void)unlink(temporary);
@@ -160,7 +160,7 @@ read_current(char *out, size_t size)
 {
     char path[PATH_MAX];
     out[0] = '\0';
-    folder_path("/current", path, sizeof path);
+    dir_path("/current", path, sizeof path);
     FILE *f = path[0] != '\0' ? fopen(path, "re") : NULL;
     if (f == NULL)
         return;
@@ -202,18 +202,18 @@ context_load(const struct options *o, const char *name, struct context *ret_cont
     code = read_private(o, path, &text);
     json_object_init(&parsed);
     if (code == CTL_DONE) {
-        struct slice whole = slice_of(text.data, text.size);
-        bool is_good = answer_parse(whole, &parsed);
-        is_good = is_good && answer_copy_text(&parsed, "url", c.url, sizeof c.url) &&
-                  c.url[0] != '\0';
-        is_good = is_good && answer_copy_text(&parsed, "ca", c.ca, sizeof c.ca);
-        is_good = is_good && answer_copy_text(&parsed, "host", c.host, sizeof c.host);
+        struct slice complete = slice_of(text.data, text.size);
+        bool is_valid = reply_parse(complete, &parsed);
+        is_valid = is_valid && reply_copy_text(&parsed, "url", c.url, sizeof c.url) &&
+                   c.url[0] != '\0';
+        is_valid = is_valid && reply_copy_text(&parsed, "ca", c.ca, sizeof c.ca);
+        is_valid = is_valid && reply_copy_text(&parsed, "host", c.host, sizeof c.host);
         const struct json_member *logins = json_find(&parsed, "logins");
         if (logins != NULL && logins->type == JSON_OBJECT)
             bytes_put_slice(&c.logins, logins->value);
         const struct json_member *key = json_find(&parsed, "key");
-        is_good = is_good && (key == NULL || admin_key_parse(key->value, &c.key));
-        if (!is_good)
+        is_valid = is_valid && (key == NULL || admin_key_parse(key->value, &c.key));
+        if (!is_valid)
             code = ctl_fail(o, CTL_FAILED, "%s: is no context", path);
     }
     json_object_fini(&parsed);
@@ -225,11 +225,11 @@ context_load(const struct options *o, const char *name, struct context *ret_cont
     return code;
 }
 
-/* is_whole: with the secrets; without: "logins" has the roles only, "key" its id. */
+/* is_complete: with the secrets; without: "logins" has the roles only, "key" its id. */
 static void
-put_context(struct json_writer *w, const struct context *c, bool is_whole)
+put_context(struct json_writer *w, const struct context *c, bool is_complete)
 {
-    struct login login;
+    struct client_login login;
     json_put_string(w, "url", c->url);
     if (c->ca[0] != '\0')
         json_put_string(w, "ca", c->ca);
@@ -238,13 +238,13 @@ put_context(struct json_writer *w, const struct context *c, bool is_whole)
     if (c->key.id[0] != '\0') {
         json_object_begin(w, "key");
         json_put_string(w, "id", c->key.id);
-        if (is_whole)
+        if (is_complete)
             json_put_string(w, "secret", c->key.secret);
         json_object_end(w);
     }
-    if (is_whole && c->logins.size > 0)
+    if (is_complete && c->logins.size > 0)
         json_put_raw(w, "logins", slice_of(c->logins.data, c->logins.size));
-    if (is_whole)
+    if (is_complete)
         return;
     json_array_begin(w, "logins");
     for (size_t i = 0; i < LOGIN_ROLES; i++)
@@ -267,10 +267,10 @@ list_names(struct bytes *out)
 {
     char path[PATH_MAX];
     size_t count = 0;
-    folder_path("/contexts", path, sizeof path);
-    DIR *folder = path[0] != '\0' ? opendir(path) : NULL;
+    dir_path("/contexts", path, sizeof path);
+    DIR *dir = path[0] != '\0' ? opendir(path) : NULL;
     const struct dirent *entry;
-    while (folder != NULL && (entry = readdir(folder)) != NULL) { /* bound: its files */
+    while (dir != NULL && (entry = readdir(dir)) != NULL) { /* bound: its files */
         size_t size = strlen(entry->d_name);
         if (size < 6 || size - 5 > NAME_MAX_BYTES || entry->d_name[0] == '.' ||
             strcmp(entry->d_name + size - 5, ".json") != 0)
@@ -280,8 +280,8 @@ list_names(struct bytes *out)
         memcpy(name, entry->d_name, size - 5);
         count++;
     }
-    if (folder != NULL)
-        (void)closedir(folder);
+    if (dir != NULL)
+        (void)closedir(dir);
     if (count > 0)
         qsort(out->data, count, NAME_MAX_BYTES + 1, compare_names);
     return count;
@@ -337,7 +337,7 @@ ctl_context_list(const struct options *o, int argc, char **argv)
     json_array_end(&w);
     json_object_end(&w);
     grid_write(&g, terminal_width(STDOUT_FILENO), &text);
-    ctl_answer(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
+    ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
     grid_fini(&g);
     bytes_fini(&names);
     bytes_fini(&json);
@@ -351,7 +351,7 @@ print_context(const struct options *o, const struct context *c)
     struct bytes json = {0};
     struct bytes text = {0};
     struct json_writer w;
-    struct login login;
+    struct client_login login;
     json_write_begin(&w, &json);
     json_object_begin(&w, NULL);
     json_put_string(&w, "context", c->name);
@@ -372,7 +372,7 @@ print_context(const struct options *o, const struct context *c)
     explicit_bzero(&login, sizeof login);
     if (c->logins.size == 0)
         bytes_put_text(&text, " none");
-    ctl_answer(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
+    ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
     bytes_fini(&json);
     bytes_fini(&text);
 }
@@ -403,7 +403,7 @@ ctl_context_use(const struct options *o, int argc, char **argv)
     enum ctl_exit code = context_load(o, argv[0], &c);
     if (code != CTL_DONE)
         return code;
-    folder_path("/current", path, sizeof path);
+    dir_path("/current", path, sizeof path);
     bytes_printf(&line, "%s\n", argv[0]);
     code = write_private(o, path, slice_of(line.data, line.size));
     if (code == CTL_DONE)
@@ -458,7 +458,7 @@ ctl_context_set(const struct options *o, int argc, char **argv)
     (void)argc;
     enum ctl_exit code = check_name(o, argv[0]);
     if (code == CTL_DONE)
-        code = make_folders(o);
+        code = make_dirs(o);
     if (code != CTL_DONE)
         return code;
     context_path(argv[0], path, sizeof path);
@@ -499,7 +499,7 @@ say_deleted(const struct options *o, const char *name, bool was_used)
     json_object_end(&w);
     bytes_printf(&text, "context %s is deleted%s", name,
                  was_used ? "; none is in use now" : "");
-    ctl_answer(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
+    ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
     bytes_fini(&json);
     bytes_fini(&text);
 }
@@ -519,7 +519,7 @@ ctl_context_delete(const struct options *o, int argc, char **argv)
                    ? ctl_fail(o, CTL_NOT_FOUND, "there is no context '%s'", argv[0])
                    : ctl_fail_file(o, path);
     read_current(current, sizeof current);
-    folder_path("/current", path, sizeof path);
+    dir_path("/current", path, sizeof path);
     if (strcmp(current, argv[0]) == 0 && unlink(path) != 0 && errno != ENOENT)
         return ctl_fail(o, CTL_DENIED, "%s: %s", path, strerror(errno));
     say_deleted(o, argv[0], strcmp(current, argv[0]) == 0);

@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #define OUT_BYTES_MAX   (16u << 20)
-#define PIECE_BYTES     65536
+#define CHUNK_BYTES     65536
 #define ERROR_BYTES_MAX 4096
 
 /* "…/bin/holdfastctl" -> the first of "…/bin/holdfastd", "…/sbin/holdfastd" and (build
@@ -54,7 +54,7 @@ execute(const char *const *arguments)
 }
 
 enum ctl_exit
-daemon_become(const struct options *o, const char *const *arguments)
+daemon_exec(const struct options *o, const char *const *arguments)
 {
     execute(arguments);
     return ctl_fail(o, CTL_FAILED, "holdfastd cannot be run: %s", strerror(errno));
@@ -70,10 +70,10 @@ struct run {
 
 /* -1 when that end is over. */
 static int
-read_piece(int fd, struct bytes *to)
+read_chunk(int fd, struct bytes *to)
 {
-    bytes_reserve(to, PIECE_BYTES);
-    ssize_t n = read(fd, to->data + to->size, PIECE_BYTES);
+    bytes_reserve(to, CHUNK_BYTES);
+    ssize_t n = read(fd, to->data + to->size, CHUNK_BYTES);
     if (n < 0 && errno == EINTR)
         return fd;
     if (n > 0) {
@@ -89,7 +89,7 @@ static int
 pass_errors(struct run *r)
 {
     size_t begin = r->said.size;
-    int fd = read_piece(r->errors, &r->said);
+    int fd = read_chunk(r->errors, &r->said);
     if (r->said.size > begin)
         (void)fwrite(r->said.data + begin, 1, r->said.size - begin, stderr);
     (void)fflush(stderr);
@@ -107,7 +107,7 @@ collect(struct run *r)
         if (poll(p, 2, -1) < 0 && errno != EINTR)
             break;
         if (p[0].revents != 0)
-            r->out = read_piece(r->out, r->text);
+            r->out = read_chunk(r->out, r->text);
         if (p[1].revents != 0)
             r->errors = pass_errors(r);
     }
@@ -206,7 +206,7 @@ daemon_command(const struct options *o, const char *const *arguments)
     struct bytes out = {0};
     struct json_object parsed;
     if (!o->is_json)
-        return daemon_become(o, arguments);
+        return daemon_exec(o, arguments);
     enum ctl_exit code = daemon_run(o, arguments, &out);
     struct slice text = slice_of(out.data, out.size);
     while (text.size > 0 && text.data[text.size - 1] == '\n') /* bound: its size */
@@ -214,7 +214,7 @@ daemon_command(const struct options *o, const char *const *arguments)
     json_object_init(&parsed);
     if (text.size > 0 && utf8_is_valid(text) &&
         json_parse(&parsed, text) == JSON_IS_OBJECT)
-        ctl_answer(o, text, text);
+        ctl_reply(o, text, text);
     else if (code != CTL_DONE)
         note_failure(o, code);
     json_object_fini(&parsed);

@@ -9,7 +9,7 @@
 
 /* Becomes holdfastd; comes back only when that failed. arguments end with NULL, and the
  * first is the program's name. */
-enum ctl_exit daemon_become(const struct options *o, const char *const *arguments);
+enum ctl_exit daemon_exec(const struct options *o, const char *const *arguments);
 /* Runs it beside; what it wrote to standard output is appended to out, the rest goes
  * where ours does. What it exited with. */
 enum ctl_exit

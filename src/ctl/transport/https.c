@@ -19,7 +19,7 @@
 #include <string.h>
 
 #define RECORD_BYTES 16384
-#define HEAD_MAX     16384
+#define HEADER_MAX   16384
 #define REFUSAL_MAX  65536
 
 struct https {
@@ -46,10 +46,10 @@ https_free(struct https *h)
 static enum status
 wait_for_socket(struct https *h, int rc, uint64_t deadline_ms)
 {
-    int why = SSL_get_error(h->ssl, rc);
-    if (why != SSL_ERROR_WANT_READ && why != SSL_ERROR_WANT_WRITE)
+    int reason = SSL_get_error(h->ssl, rc);
+    if (reason != SSL_ERROR_WANT_READ && reason != SSL_ERROR_WANT_WRITE)
         return ST_CLOSED;
-    short events = why == SSL_ERROR_WANT_READ ? POLLIN : POLLOUT;
+    short events = reason == SSL_ERROR_WANT_READ ? POLLIN : POLLOUT;
     return dial_wait(SSL_get_fd(h->ssl), events, deadline_ms) ? ST_OK : ST_TIMEOUT;
 }
 
@@ -114,29 +114,29 @@ send_request(struct https *h,
 
 /* ST_INVALID: it is no HTTP. */
 static enum status
-read_head(struct https *h, uint64_t deadline_ms)
+read_header(struct https *h, uint64_t deadline_ms)
 {
     static const char version[] = "HTTP/1.1 ";
     static const char length_field[] = "\r\nContent-Length:";
     char *end = NULL;
-    while (end == NULL) { /* bound: HEAD_MAX */
+    while (end == NULL) { /* bound: HEADER_MAX */
         enum status st = read_more(h, deadline_ms);
         if (st != ST_OK)
             return st;
         size_t seen = h->in.size < strlen(version) ? h->in.size : strlen(version);
         end = memmem(h->in.data, h->in.size, "\r\n\r\n", 4);
         if (memcmp(h->in.data, version, seen) != 0 ||
-            (end == NULL && h->in.size > HEAD_MAX))
+            (end == NULL && h->in.size > HEADER_MAX))
             return ST_INVALID;
     }
     *end = '\0';
-    const char *head = (const char *)h->in.data;
-    const char *length = strcasestr(head, length_field);
-    h->status = strtoul(head + strlen(version), NULL, 10);
-    h->is_chunked = strcasestr(head, "\r\nTransfer-Encoding:") != NULL;
+    const char *header = (const char *)h->in.data;
+    const char *length = strcasestr(header, length_field);
+    h->status = strtoul(header + strlen(version), NULL, 10);
+    h->is_chunked = strcasestr(header, "\r\nTransfer-Encoding:") != NULL;
     if (length != NULL && !h->is_chunked)
         h->left_bytes = strtoull(length + strlen(length_field), NULL, 10);
-    h->in.size -= (size_t)(end + 4 - head);
+    h->in.size -= (size_t)(end + 4 - header);
     memmove(h->in.data, end + 4, h->in.size);
     return ST_OK;
 }
@@ -150,7 +150,7 @@ take_body(struct https *h, struct bytes *out)
         size_t size = data.size < h->left_bytes ? data.size : (size_t)h->left_bytes;
         bytes_put(out, data.data, size);
         h->left_bytes -= size;
-    } else if (http_chunks_take(&h->chunks, &data, SIZE_MAX, out) != ST_AGAIN) {
+    } else if (http_chunks_parse(&h->chunks, &data, SIZE_MAX, out) != ST_AGAIN) {
         h->left_bytes = 0;
     }
     bytes_clear(&h->in);
@@ -194,9 +194,9 @@ fail_refused(const struct options *o, struct https *h)
            https_read(h, o->timeout_secs * 1000, &body) == ST_OK)
         ;
     json_object_init(&parsed);
-    if (answer_parse(slice_of(body.data, body.size), &parsed) &&
-        answer_copy_text(&parsed, "error", error, sizeof error))
-        code = answer_u64(&parsed, "exit");
+    if (reply_parse(slice_of(body.data, body.size), &parsed) &&
+        reply_copy_text(&parsed, "error", error, sizeof error))
+        code = reply_u64(&parsed, "exit");
     json_object_fini(&parsed);
     bytes_fini(&body);
     if (code == CTL_DONE || code > CTL_TIMEOUT) {
@@ -222,20 +222,20 @@ connect_to(const struct options *o, struct https_target *target, SSL **ret_ssl)
         .ca = target->ca,
         .host = target->host,
         .timeout_ms = o->timeout_secs * 1000,
-        .turn = &target->turn,
+        .next_address = &target->next_address,
         .has_flags = true,
     };
     struct dial_address address;
-    struct bytes why = {0};
+    struct bytes reason = {0};
     enum ctl_exit code =
-        exit_of_connect(connect_any_tls(&options, &why, &address, ret_ssl));
+        exit_of_connect(connect_any_tls(&options, &reason, &address, ret_ssl));
     if (code == CTL_DONE)
         (void)snprintf(target->name, sizeof target->name,
                        strchr(address.host, ':') != NULL ? "[%s]:%s" : "%s:%s",
                        address.host, address.port);
     else
-        (void)ctl_fail(o, code, "%.*s", (int)why.size, (const char *)why.data);
-    bytes_fini(&why);
+        (void)ctl_fail(o, code, "%.*s", (int)reason.size, (const char *)reason.data);
+    bytes_fini(&reason);
     return code;
 }
 
@@ -252,7 +252,7 @@ https_post(const struct options *o, struct slice line, struct https **ret_https)
     uint64_t deadline_ms = now_monotonic_ms() + (o->timeout_secs + 1) * 1000;
     enum status st = send_request(h, target, line, deadline_ms);
     if (st != ST_TIMEOUT) /* a node that did not read it all may have said why */
-        st = read_head(h, deadline_ms);
+        st = read_header(h, deadline_ms);
     if (st == ST_TIMEOUT)
         code = ctl_fail(o, CTL_TIMEOUT, "%s: the node does not answer", target->name);
     else if (st == ST_INVALID)

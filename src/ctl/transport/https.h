@@ -15,8 +15,8 @@ struct https_target {
     const char *ca;   /* NULL: the system's authorities */
     const char *host; /* in the certificate; NULL: that of each URL */
     struct admin_key key;
-    size_t turn;    /* the node that answered last is asked first */
-    char name[272]; /* its "HOST:PORT" */
+    size_t next_address; /* the node that answered last is asked first */
+    char name[272];      /* its "HOST:PORT" */
 };
 
 struct https;

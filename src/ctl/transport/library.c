@@ -10,7 +10,9 @@
 #define SILENCE_MS 4000 /* holdfast-protocol(7), "Silence": three heartbeats */
 
 static void
-listener_cb(enum holdfast_event event, const struct holdfast_error *why, void *context)
+listener_cb(enum holdfast_event event,
+            const struct holdfast_error *reason,
+            void *context)
 {
     struct library *l = context;
     switch (event) {
@@ -19,11 +21,11 @@ listener_cb(enum holdfast_event event, const struct holdfast_error *why, void *c
             ctl_note(l->o, "connected again");
         break;
     case HOLDFAST_DISCONNECTED:
-        if (why->code != HOLDFAST_TOO_LARGE && !atomic_exchange(&l->is_broken, true))
-            ctl_note_outage(l->o, why->reason);
+        if (reason->code != HOLDFAST_TOO_LARGE && !atomic_exchange(&l->is_broken, true))
+            ctl_note_outage(l->o, reason->reason);
         break;
     case HOLDFAST_SESSION_LOST:
-        ctl_note(l->o, "%s", why->reason);
+        ctl_note(l->o, "%s", reason->reason);
         break;
     }
 }
@@ -35,9 +37,9 @@ adopt(struct library *l, const struct login_target *t, struct wsclient *ws)
     const struct options *o = l->o;
     const struct holdfast_login login = {t->login.username, t->login.password};
     const struct holdfast_options options = {
-        .urls = t->place.url,
-        .ca = t->place.ca,
-        .host = t->place.host,
+        .urls = t->target.url,
+        .ca = t->target.ca,
+        .host = t->target.host,
         .publisher = login,
         .subscriber = login,
         .is_copy = o->is_copy,
@@ -57,7 +59,7 @@ adopt(struct library *l, const struct login_target *t, struct wsclient *ws)
     }
     l->client->has_flags = true;
     l->client->adopted = ws;
-    l->client->turn = t->turn;
+    l->client->next_address = t->next_address;
     return CTL_DONE;
 }
 

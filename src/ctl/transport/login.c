@@ -40,7 +40,7 @@ ask(const char *what, bool is_secret, char *out, size_t size)
 
 /* From a prompt, once a run. */
 static enum ctl_exit
-login_from_prompt(const struct options *o, const char *role, struct login *login)
+login_from_prompt(const struct options *o, const char *role, struct client_login *login)
 {
     struct ctl_state *s = o->state;
     if (s->password[0] == '\0') {
@@ -68,7 +68,7 @@ find_login(const struct options *o, const char *role, struct login_target *t)
     const char *username = getenv("HOLDFAST_USERNAME");
     const char *password = getenv("HOLDFAST_PASSWORD");
     struct slice kept =
-        slice_of(t->place.context.logins.data, t->place.context.logins.size);
+        slice_of(t->target.context.logins.data, t->target.context.logins.size);
     if (o->login_file != NULL)
         return login_of_file(o, o->login_file, role, &t->login);
     if (o->context != NULL && login_of_role(kept, role, &t->login))
@@ -88,8 +88,8 @@ find_login(const struct options *o, const char *role, struct login_target *t)
 static enum ctl_exit
 find_place(const struct options *o, struct login_target *t)
 {
-    enum ctl_exit code = place_find(o, &t->place);
-    if (code == CTL_DONE && t->place.url == NULL)
+    enum ctl_exit code = target_find(o, &t->target);
+    if (code == CTL_DONE && t->target.url == NULL)
         return ctl_fail(
             o, CTL_USAGE,
             "where is the queue? Give --url, --context or HOLDFAST_URL; what "
@@ -98,16 +98,16 @@ find_place(const struct options *o, struct login_target *t)
 }
 
 void
-login_put_place(const struct options *o, struct bytes *out)
+login_put_target(const struct options *o, struct bytes *out)
 {
     struct login_target t = {.role = NULL};
     enum ctl_exit code = find_place(o, &t);
-    if (code == CTL_DONE && t.place.context.name[0] != '\0')
-        bytes_printf(out, "the queue of the context %s", t.place.context.name);
+    if (code == CTL_DONE && t.target.context.name[0] != '\0')
+        bytes_printf(out, "the queue of the context %s", t.target.context.name);
     else if (code == CTL_DONE)
         bytes_printf(out, "the queue at %s",
-                     t.place.host != NULL ? t.place.host : t.place.url);
-    place_fini(&t.place);
+                     t.target.host != NULL ? t.target.host : t.target.url);
+    target_fini(&t.target);
 }
 
 static enum ctl_exit
@@ -134,9 +134,9 @@ log_in(struct wsclient *c,
         return ctl_fail_reply(o, st, wsclient_close_code(c), "no reply to the login");
     json_object_init(&parsed);
     enum ctl_exit code = CTL_DONE;
-    if (!answer_parse(reply, &parsed))
+    if (!reply_parse(reply, &parsed))
         code = ctl_fail(o, CTL_FAILED, "the reply to the login cannot be read");
-    else if (answer_code(&parsed) != 0)
+    else if (reply_code(&parsed) != 0)
         code = ctl_fail_refused(o, &parsed);
     json_object_fini(&parsed);
     return code;
@@ -147,23 +147,23 @@ connect_to(const struct options *o,
            struct login_target *t,
            struct wsclient **ret_client)
 {
-    struct bytes why = {0};
+    struct bytes reason = {0};
     const struct connect_options options = {
-        .urls = t->place.url,
-        .ca = t->place.ca,
-        .host = t->place.host,
+        .urls = t->target.url,
+        .ca = t->target.ca,
+        .host = t->target.host,
         .timeout_ms = o->timeout_secs * 1000,
-        .turn = &t->turn,
+        .next_address = &t->next_address,
         .has_flags = true,
     };
-    enum ctl_exit code = place_check(o, &t->place);
+    enum ctl_exit code = target_check(o, &t->target);
     if (code != CTL_DONE)
         return code;
-    enum status st = connect_any(&options, &why, ret_client);
+    enum status st = connect_any(&options, &reason, ret_client);
     if (st != ST_OK)
-        code = ctl_fail(o, exit_of_connect(st), "%.*s", (int)why.size,
-                        (const char *)why.data);
-    bytes_fini(&why);
+        code = ctl_fail(o, exit_of_connect(st), "%.*s", (int)reason.size,
+                        (const char *)reason.data);
+    bytes_fini(&reason);
     return code;
 }
 
@@ -181,7 +181,7 @@ login_reach(const struct options *o,
 void
 login_target_fini(struct login_target *t)
 {
-    place_fini(&t->place);
+    target_fini(&t->target);
     explicit_bzero(&t->login, sizeof t->login);
 }
 

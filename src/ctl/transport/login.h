@@ -10,14 +10,14 @@
 /* Where the queue is and who asks. */
 struct login_target {
     const char *role;
-    struct place place;
-    struct login login;
-    size_t turn; /* the address that answered */
+    struct target target;
+    struct client_login login;
+    size_t next_address; /* the address that answered */
 };
 
 /* Where login_connect() goes, in words: "the queue at HOST", "the queue of the context
  * NAME". */
-void login_put_place(const struct options *o, struct bytes *out);
+void login_put_target(const struct options *o, struct bytes *out);
 /* Connects and logs in; extra is put after the login's fields (",\"capacity\":5" or
  * ""). Address and login are the first that is there of: options, --context, the
  * environment (HOLDFAST_URL, _CA, _HOST, _USERNAME, _PASSWORD), the context in use, a

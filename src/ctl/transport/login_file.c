@@ -30,31 +30,31 @@ is_role(struct slice key)
 
 /* role: as the file names it. */
 static void
-find_missing(struct slice role, const struct json_object *login, struct bytes *why)
+find_missing(struct slice role, const struct json_object *login, struct bytes *reason)
 {
-    for (size_t i = 0; i < 2 && why->size == 0; i++)
+    for (size_t i = 0; i < 2 && reason->size == 0; i++)
         if (json_find(login, FIELDS[i]) == NULL)
-            bytes_printf(why, "the login of the %.*s has no %s", (int)role.size,
+            bytes_printf(reason, "the login of the %.*s has no %s", (int)role.size,
                          (const char *)role.data, FIELDS[i]);
 }
 
 /* {"username":..,"password":..} of a role. */
 static void
-find_in_login(struct slice role, struct slice text, struct bytes *why)
+find_in_login(struct slice role, struct slice text, struct bytes *reason)
 {
     struct json_object o;
     json_object_init(&o);
-    if (!answer_parse(text, &o))
+    if (!reply_parse(text, &o))
         o.count = 0;
-    for (size_t i = 0; i < o.count && why->size == 0; i++)
+    for (size_t i = 0; i < o.count && reason->size == 0; i++)
         if (!is_field(o.members[i].key))
-            bytes_printf(why,
+            bytes_printf(reason,
                          "the login of the %.*s has '%.*s': username and password are "
                          "wanted",
                          (int)role.size, (const char *)role.data,
                          (int)o.members[i].key.size,
                          (const char *)o.members[i].key.data);
-    find_missing(role, &o, why);
+    find_missing(role, &o, reason);
     json_object_fini(&o);
 }
 
@@ -62,7 +62,7 @@ find_in_login(struct slice role, struct slice text, struct bytes *why)
  * true, and one line in why. Texts beside the logins (the queue's name, its host) do not
  * matter. */
 static bool
-find_fault(struct slice text, struct bytes *why)
+find_fault(struct slice text, struct bytes *reason)
 {
     struct json_object o;
     struct json_object inner;
@@ -70,33 +70,33 @@ find_fault(struct slice text, struct bytes *why)
     json_object_init(&inner);
     const struct json_object *logins = &o;
     const struct json_member *m =
-        answer_parse(text, &o) ? json_find(&o, "logins") : NULL;
-    if (m != NULL && answer_parse(m->value, &inner))
+        reply_parse(text, &o) ? json_find(&o, "logins") : NULL;
+    if (m != NULL && reply_parse(m->value, &inner))
         logins = &inner;
-    for (size_t i = 0; i < logins->count && why->size == 0; i++) {
+    for (size_t i = 0; i < logins->count && reason->size == 0; i++) {
         m = &logins->members[i];
         if (m->type != JSON_OBJECT)
             continue;
         if (is_role(m->key))
-            find_in_login(m->key, m->value, why);
+            find_in_login(m->key, m->value, reason);
         else
-            bytes_printf(why,
+            bytes_printf(reason,
                          "'%.*s' is no role: there are publisher, subscriber and admin",
                          (int)m->key.size, (const char *)m->key.data);
     }
     m = json_find(&o, "role"); /* one login, among other texts */
-    if (m != NULL && why->size == 0)
-        find_missing(m->value, &o, why);
+    if (m != NULL && reason->size == 0)
+        find_missing(m->value, &o, reason);
     json_object_fini(&inner);
     json_object_fini(&o);
-    return why->size > 0;
+    return reason->size > 0;
 }
 
 /* The roles that text has logins of, with commas between. */
 static void
 put_roles(struct slice text, struct bytes *out)
 {
-    struct login login;
+    struct client_login login;
     for (size_t i = 0; i < LOGIN_ROLES; i++)
         if (login_of_role(text, login_role(i), &login))
             bytes_printf(out, "%s%s", out->size > 0 ? ", " : "", login_role(i));
@@ -111,17 +111,17 @@ read_file(const struct options *o, const char *path, struct bytes *out)
     enum status st = login_read_file(path, out);
     if (st == ST_IO)
         return ctl_fail_file(o, path);
-    struct bytes why = {0};
+    struct bytes reason = {0};
     enum ctl_exit code = CTL_DONE;
     if (st != ST_OK)
         code = ctl_fail(o, CTL_FAILED,
                         "%s: there is no login in it: what 'queue create' or "
                         "'login rotate' printed is wanted",
                         path);
-    else if (find_fault(slice_of(out->data, out->size), &why))
-        code = ctl_fail(o, CTL_FAILED, "%s: %.*s", path, (int)why.size,
-                        (const char *)why.data);
-    bytes_fini(&why);
+    else if (find_fault(slice_of(out->data, out->size), &reason))
+        code = ctl_fail(o, CTL_FAILED, "%s: %.*s", path, (int)reason.size,
+                        (const char *)reason.data);
+    bytes_fini(&reason);
     return code;
 }
 
@@ -129,7 +129,7 @@ read_file(const struct options *o, const char *path, struct bytes *out)
 static bool
 merge(struct slice text, struct slice old, struct bytes *out)
 {
-    struct login login;
+    struct client_login login;
     struct json_writer w;
     bool is_found = false;
     json_write_begin(&w, out);
@@ -172,14 +172,14 @@ enum ctl_exit
 login_of_file(const struct options *o,
               const char *path,
               const char *role,
-              struct login *ret_login)
+              struct client_login *ret_login)
 {
     struct bytes text = {0};
     enum ctl_exit code = read_file(o, path, &text);
     struct bytes roles = {0};
-    struct slice whole = slice_of(text.data, text.size);
-    if (code == CTL_DONE && !login_of_role(whole, role, ret_login)) {
-        put_roles(whole, &roles);
+    struct slice complete = slice_of(text.data, text.size);
+    if (code == CTL_DONE && !login_of_role(complete, role, ret_login)) {
+        put_roles(complete, &roles);
         code = ctl_fail(o, CTL_USAGE, "%s: no login for the role %s in it%s%.*s", path,
                         role, roles.size > 0 ? ", but for " : "", (int)roles.size,
                         (const char *)roles.data);

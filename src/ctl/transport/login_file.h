@@ -15,6 +15,6 @@ enum ctl_exit login_merge_file(const struct options *o,
 enum ctl_exit login_of_file(const struct options *o,
                             const char *path,
                             const char *role,
-                            struct login *ret_login) MUST_USE;
+                            struct client_login *ret_login) MUST_USE;
 
 #endif

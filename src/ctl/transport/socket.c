@@ -68,10 +68,10 @@ take_progress(struct bytes *reply, struct progress *progress)
         size_t size = (size_t)(end + 1 - reply->data);
         struct json_object o;
         json_object_init(&o);
-        if (answer_parse(slice_of(reply->data, size), &o) &&
-            answer_parse(json_find(&o, "progress")->value, &o))
-            ctl_progress_update(progress, answer_u64(&o, "bytes"),
-                                answer_u64(&o, "total_bytes"));
+        if (reply_parse(slice_of(reply->data, size), &o) &&
+            reply_parse(json_find(&o, "progress")->value, &o))
+            ctl_progress_update(progress, reply_u64(&o, "bytes"),
+                                reply_u64(&o, "total_bytes"));
         json_object_fini(&o);
         reply->size -= size;
         memmove(reply->data, end + 1, reply->size);
@@ -121,7 +121,7 @@ receive_reply(const struct options *o,
 }
 
 void
-control_answer_fini(struct control_answer *a)
+control_reply_fini(struct control_reply *a)
 {
     bytes_fini(&a->json);
     bytes_fini(&a->text);
@@ -129,7 +129,7 @@ control_answer_fini(struct control_answer *a)
 
 /* {"exit":N,"json":{...},"text":"..."} taken apart. */
 enum status
-control_read_answer(struct slice line, struct control_answer *a)
+control_read_reply(struct slice line, struct control_reply *a)
 {
     struct json_object parsed;
     int64_t code = CTL_FAILED;
@@ -139,15 +139,15 @@ control_read_answer(struct slice line, struct control_answer *a)
         const struct json_member *exit = json_find(&parsed, "exit");
         const struct json_member *json = json_find(&parsed, "json");
         const struct json_member *words = json_find(&parsed, "text");
-        if (exit != NULL && json_whole(exit->value, &code) == ST_OK && words != NULL &&
-            json_unescape(words->value, &a->text) == ST_OK) {
+        if (exit != NULL && json_integer(exit->value, &code) == ST_OK &&
+            words != NULL && json_unescape(words->value, &a->text) == ST_OK) {
             a->exit = (enum ctl_exit)code;
             if (json != NULL)
                 bytes_put_slice(&a->json, json->value);
             const struct json_member *stream = json_find(&parsed, "stream");
             int64_t bytes = 0;
             a->has_stream =
-                stream != NULL && json_whole(stream->value, &bytes) == ST_OK;
+                stream != NULL && json_integer(stream->value, &bytes) == ST_OK;
             a->stream_bytes = (uint64_t)bytes;
             st = ST_OK;
         }
@@ -203,7 +203,7 @@ socket_path(const struct options *o)
 }
 
 bool
-control_is_there(const struct options *o)
+control_socket_exists(const struct options *o)
 {
     return access(socket_path(o), W_OK) == 0;
 }
@@ -263,16 +263,16 @@ control_begin(const struct options *o,
 }
 
 enum ctl_exit
-control_ask(const struct options *o,
-            int argc,
-            const char *const *argv,
-            struct control_answer *ret_answer)
+control_request(const struct options *o,
+                int argc,
+                const char *const *argv,
+                struct control_reply *ret_reply)
 {
     if (o->state->ask_cb != NULL)
-        return o->state->ask_cb(o, argc, argv, ret_answer);
+        return o->state->ask_cb(o, argc, argv, ret_reply);
     struct control_call call = {.https = NULL};
     struct bytes reply = {0};
-    struct control_answer answer = {.exit = CTL_FAILED};
+    struct control_reply answer = {.exit = CTL_FAILED};
     enum ctl_exit code = control_begin(o, argc, argv, &call);
     if (code != CTL_DONE)
         return code;
@@ -285,20 +285,20 @@ control_ask(const struct options *o,
         code = ctl_fail(o, CTL_TIMEOUT, "%s: the node does not answer", node);
     else if (st != ST_OK)
         code = ctl_fail(o, CTL_UNREACHABLE, "%s: the node hung up", node);
-    else if (control_read_answer(slice_of(reply.data, reply.size), &answer) != ST_OK)
+    else if (control_read_reply(slice_of(reply.data, reply.size), &answer) != ST_OK)
         code = ctl_fail(o, CTL_FAILED, "the node's answer cannot be read");
     bytes_fini(&reply);
     control_end(&call);
     if (code == CTL_DONE)
-        *ret_answer = answer;
+        *ret_reply = answer;
     else
-        control_answer_fini(&answer);
+        control_reply_fini(&answer);
     return code;
 }
 
 /* A node does not know a command that this program does. */
 static bool
-is_unknown(const struct control_answer *a)
+is_unknown(const struct control_reply *a)
 {
     static const char begin[] = "there is no command";
     return a->exit == CTL_USAGE && a->text.size >= sizeof begin &&
@@ -306,7 +306,7 @@ is_unknown(const struct control_answer *a)
 }
 
 enum ctl_exit
-control_print(const struct options *o, const struct control_answer *a)
+control_print(const struct options *o, const struct control_reply *a)
 {
     if (is_unknown(a))
         return ctl_fail(o, CTL_REFUSED,
@@ -316,19 +316,19 @@ control_print(const struct options *o, const struct control_answer *a)
         (void)ctl_fail(o, a->exit, "%.*s", (int)a->text.size,
                        (const char *)a->text.data);
     if (a->exit == CTL_DONE || (o->is_json && a->json.size > 0))
-        ctl_answer(o, slice_of(a->json.data, a->json.size),
-                   slice_of(a->text.data, a->text.size));
+        ctl_reply(o, slice_of(a->json.data, a->json.size),
+                  slice_of(a->text.data, a->text.size));
     return a->exit;
 }
 
 enum ctl_exit
 ctl_control(const struct options *o, int argc, const char *const *argv)
 {
-    struct control_answer answer;
-    enum ctl_exit code = control_ask(o, argc, argv, &answer);
+    struct control_reply reply;
+    enum ctl_exit code = control_request(o, argc, argv, &reply);
     if (code != CTL_DONE)
         return code;
-    code = control_print(o, &answer);
-    control_answer_fini(&answer);
+    code = control_print(o, &reply);
+    control_reply_fini(&reply);
     return code;
 }

@@ -6,7 +6,7 @@
 #include "ctl/cli/options.h"
 
 /* What a node answered. */
-struct control_answer {
+struct control_reply {
     enum ctl_exit exit;
     struct bytes json; /* an object, or empty */
     struct bytes text;
@@ -22,15 +22,15 @@ struct control_call {
 };
 
 /* --socket is there, and this user may write to it. */
-bool control_is_there(const struct options *o);
-void control_answer_fini(struct control_answer *a);
+bool control_socket_exists(const struct options *o);
+void control_reply_fini(struct control_reply *a);
 /* Asks --socket. The words are passed on with those options given that are for the
  * node. CTL_DONE: there is an answer, good or bad. Anything else was said (ctl_fail).
  */
-enum ctl_exit control_ask(const struct options *o,
-                          int argc,
-                          const char *const *argv,
-                          struct control_answer *ret_answer) MUST_USE;
+enum ctl_exit control_request(const struct options *o,
+                              int argc,
+                              const char *const *argv,
+                              struct control_reply *ret_reply) MUST_USE;
 /* Opens --socket and asks as above; what is answered is the caller's to read. CTL_DONE,
  * or it was said. */
 enum ctl_exit control_begin(const struct options *o,
@@ -45,11 +45,11 @@ void control_end(struct control_call *call); /* hangs up, and leaves none */
 /* What has been read begins with a line that says how far the command is. */
 bool control_is_progress(const struct bytes *b);
 /* An answer's line taken apart. ST_INVALID: it is none. */
-enum status control_read_answer(struct slice line, struct control_answer *a) MUST_USE;
+enum status control_read_reply(struct slice line, struct control_reply *a) MUST_USE;
 /* Asks and prints what was answered. */
 enum ctl_exit
 ctl_control(const struct options *o, int argc, const char *const *argv) MUST_USE;
 /* Prints an answer that was got, and returns its exit code. */
-enum ctl_exit control_print(const struct options *o, const struct control_answer *a);
+enum ctl_exit control_print(const struct options *o, const struct control_reply *a);
 
 #endif

@@ -22,41 +22,43 @@ first_of(const char *option, const char *of_context, const char *variable)
 }
 
 enum ctl_exit
-place_find(const struct options *o, struct place *place)
+target_find(const struct options *o, struct target *target)
 {
     bool has_url = o->url != NULL || or_null(getenv("HOLDFAST_URL")) != NULL;
     if (o->context != NULL || (!has_url && context_is_in_use())) {
-        enum ctl_exit code = context_load(o, o->context, &place->context);
+        enum ctl_exit code = context_load(o, o->context, &target->context);
         if (code != CTL_DONE)
             return code;
     }
-    place->url = first_of(o->url, place->context.url, "HOLDFAST_URL");
-    place->ca = first_of(o->ca, place->context.ca, "HOLDFAST_CA");
-    place->host = first_of(o->host, place->context.host, "HOLDFAST_HOST");
+    target->url = first_of(o->url, target->context.url, "HOLDFAST_URL");
+    target->ca = first_of(o->ca, target->context.ca, "HOLDFAST_CA");
+    target->host = first_of(o->host, target->context.host, "HOLDFAST_HOST");
     return CTL_DONE;
 }
 
 void
-place_fini(struct place *place)
+target_fini(struct target *target)
 {
-    context_fini(&place->context);
+    context_fini(&target->context);
 }
 
 enum ctl_exit
-place_check(const struct options *o, const struct place *place)
+target_check(const struct options *o, const struct target *target)
 {
-    enum ctl_exit code = context_check_urls(o, place->url);
-    return code == CTL_DONE ? ctl_check_file(o, place->ca) : code;
+    enum ctl_exit code = context_check_urls(o, target->url);
+    return code == CTL_DONE ? ctl_check_file(o, target->ca) : code;
 }
 
 static enum ctl_exit
-find_key(const struct options *o, const struct place *place, struct admin_key *ret_key)
+find_key(const struct options *o,
+         const struct target *target,
+         struct admin_key *ret_key)
 {
     const char *variable = or_null(getenv("HOLDFAST_ACCESS_KEY"));
     if (o->key_file != NULL)
         return admin_key_read(o, o->key_file, ret_key);
-    if (place->context.key.id[0] != '\0' && (o->context != NULL || variable == NULL)) {
-        *ret_key = place->context.key;
+    if (target->context.key.id[0] != '\0' && (o->context != NULL || variable == NULL)) {
+        *ret_key = target->context.key;
         return CTL_DONE;
     }
     if (variable == NULL)
@@ -69,12 +71,12 @@ find_key(const struct options *o, const struct place *place, struct admin_key *r
 }
 
 enum ctl_exit
-place_get_https(const struct options *o,
-                const struct place *place,
-                struct https_target *target)
+target_get_https(const struct options *o,
+                 const struct target *target,
+                 struct https_target *https)
 {
-    *target =
-        (struct https_target){.urls = place->url, .ca = place->ca, .host = place->host};
-    enum ctl_exit code = place_check(o, place);
-    return code == CTL_DONE ? find_key(o, place, &target->key) : code;
+    *https = (struct https_target){
+        .urls = target->url, .ca = target->ca, .host = target->host};
+    enum ctl_exit code = target_check(o, target);
+    return code == CTL_DONE ? find_key(o, target, &https->key) : code;
 }

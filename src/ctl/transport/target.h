@@ -7,7 +7,7 @@
 #include "ctl/transport/https.h"
 
 /* The texts are borrowed from options, environment or context; NULL: not given. */
-struct place {
+struct target {
     const char *url;
     const char *ca;
     const char *host;
@@ -17,13 +17,14 @@ struct place {
 /* Each part is the first that is there of: options, --context, the environment, the
  * context in use. place is all zero before, and its url stays NULL when nothing names
  * one. Anything but CTL_DONE was said. */
-enum ctl_exit place_find(const struct options *o, struct place *place) MUST_USE;
-void place_fini(struct place *place);
+enum ctl_exit target_find(const struct options *o, struct target *target) MUST_USE;
+void target_fini(struct target *target);
 /* Its URLs are well formed, and the authority's file can be read; else it was said. */
-enum ctl_exit place_check(const struct options *o, const struct place *place) MUST_USE;
+enum ctl_exit target_check(const struct options *o,
+                           const struct target *target) MUST_USE;
 /* Of a place with https URLs. The access key is looked for in the same order. */
-enum ctl_exit place_get_https(const struct options *o,
-                              const struct place *place,
-                              struct https_target *target) MUST_USE;
+enum ctl_exit target_get_https(const struct options *o,
+                               const struct target *target,
+                               struct https_target *https) MUST_USE;
 
 #endif

@@ -19,9 +19,9 @@
 #define PAUSES_IN_A_ROW 8
 
 static void
-say_head(struct stream *s, const char *head)
+send_header(struct stream *s, const char *header)
 {
-    bytes_put(output_begin(&s->out), head, AMQP_HEAD_BYTES);
+    bytes_put(output_begin(&s->out), header, AMQP_FRAME_HEADER_BYTES);
 }
 
 /* --- Time --- */
@@ -30,13 +30,13 @@ say_head(struct stream *s, const char *head)
 static uint64_t
 idle_deadline_ms(const struct amqp *a)
 {
-    return a->heard_ms + 2 * (uint64_t)a->tools->options.idle_ms;
+    return a->received_ms + 2 * (uint64_t)a->context->options.idle_ms;
 }
 
 static uint64_t
 heartbeat_deadline_ms(const struct amqp *a)
 {
-    return a->heartbeat_ms == 0 ? UINT64_MAX : a->spoke_ms + a->heartbeat_ms;
+    return a->heartbeat_ms == 0 ? UINT64_MAX : a->sent_ms + a->heartbeat_ms;
 }
 
 /* After each call of the sockets. */
@@ -44,12 +44,12 @@ static void
 set_due(struct amqp *a)
 {
     struct stream *s = a->stream;
-    if (a->spoken != output_end(&s->out)) {
-        a->spoken = output_end(&s->out);
-        a->spoke_ms = s->turn->now_ms;
+    if (a->sent_position != output_end(&s->out)) {
+        a->sent_position = output_end(&s->out);
+        a->sent_ms = s->tick->now_ms;
     }
     if (a->is_due) {
-        s->due_ms = s->turn->now_ms;
+        s->due_ms = s->tick->now_ms;
     } else if (a->phase == AMQP_PHASE_OPEN) {
         uint64_t idle_ms = idle_deadline_ms(a), beat_ms = heartbeat_deadline_ms(a);
         s->due_ms = idle_ms < beat_ms ? idle_ms : beat_ms;
@@ -60,17 +60,17 @@ static void
 keep_alive(struct amqp *a)
 {
     struct stream *s = a->stream;
-    uint64_t now_ms = s->turn->now_ms;
-    if (!stream_may_ask(s) || s->partial.most_bytes > 0)
-        a->heard_ms = now_ms; /* it may be waiting for us; the sockets have limits */
+    uint64_t now_ms = s->tick->now_ms;
+    if (!stream_may_request(s) || s->partial.max_bytes > 0)
+        a->received_ms = now_ms; /* it may be waiting for us; the sockets have limits */
     if (now_ms >= idle_deadline_ms(a)) {
         amqp_close(a, ENDING_REFUSED,
-                   AMQP_BECAUSE("resource-limit-exceeded",
-                                "Nothing came for twice the idle-time-out."));
+                   AMQP_ERROR_OF("resource-limit-exceeded",
+                                 "Nothing came for twice the idle-time-out."));
     } else if (now_ms >= heartbeat_deadline_ms(a)) {
         if (output_unsent_bytes(&s->out) == 0)
-            say_head(s, EMPTY_FRAME);
-        a->spoke_ms = now_ms;
+            send_header(s, EMPTY_FRAME);
+        a->sent_ms = now_ms;
     }
 }
 
@@ -88,7 +88,7 @@ send_due(struct amqp *a)
 {
     size_t count = 0;
     LIST_FOREACH (node, &a->due) {
-        amqp_say_settled(a, CONTAINER_OF(node, struct amqp_session, in_due));
+        amqp_send_settled(a, CONTAINER_OF(node, struct amqp_session, in_due));
         count++;
     }
     for (; count > 0 && !is_paused(a) && !amqp_is_output_full(a); count--) {
@@ -98,18 +98,18 @@ send_due(struct amqp *a)
         if (!is_done)
             list_push_back(&a->due, node);
     }
-    a->stream->wants_room = !is_paused(a) && !list_is_empty(&a->due);
+    a->stream->wants_output_space = !is_paused(a) && !list_is_empty(&a->due);
     a->is_due = false;
 }
 
 static void
-turn(struct stream *s)
+tick(struct stream *s)
 {
     struct amqp *a = s->state;
     amqp_check_login(a);
     send_due(a);
     keep_alive(a);
-    amqp_weigh(a);
+    amqp_account(a);
     set_due(a);
 }
 
@@ -120,17 +120,17 @@ static void
 on_header(struct amqp *a, const uint8_t *header)
 {
     bool is_sasl =
-        !a->is_logged_in && (a->tools->options.needs_login ||
-                             memcmp(header, HEADER_SASL, AMQP_HEAD_BYTES) == 0);
+        !a->is_logged_in && (a->context->options.needs_login ||
+                             memcmp(header, HEADER_SASL, AMQP_FRAME_HEADER_BYTES) == 0);
     const char *ours = is_sasl ? HEADER_SASL : HEADER_AMQP;
-    say_head(a->stream, ours);
-    if (memcmp(header, ours, AMQP_HEAD_BYTES) != 0) {
-        bool is_amqp = memcmp(header, HEADER_AMQP, AMQP_HEAD_BYTES) == 0;
+    send_header(a->stream, ours);
+    if (memcmp(header, ours, AMQP_FRAME_HEADER_BYTES) != 0) {
+        bool is_amqp = memcmp(header, HEADER_AMQP, AMQP_FRAME_HEADER_BYTES) == 0;
         amqp_close(
             a, ENDING_REFUSED,
-            AMQP_BECAUSE("not-allowed", is_amqp ? "This listener wants a login."
-                                                : "The client does not speak AMQP 1.0 "
-                                                  "(0-9-1 is another protocol)."));
+            AMQP_ERROR_OF("not-allowed", is_amqp ? "This listener wants a login."
+                                                 : "The client does not speak AMQP 1.0 "
+                                                   "(0-9-1 is another protocol)."));
         return;
     }
     a->phase = is_sasl ? AMQP_PHASE_SASL : AMQP_PHASE_OPENING;
@@ -139,19 +139,19 @@ on_header(struct amqp *a, const uint8_t *header)
 }
 
 static uint32_t
-frame_size(const uint8_t *head)
+frame_size(const uint8_t *header)
 {
-    return __builtin_bswap32(get_u32(head));
+    return __builtin_bswap32(get_u32(header));
 }
 
 static bool
-is_good_head(const struct amqp *a, const uint8_t *head)
+is_valid_header(const struct amqp *a, const uint8_t *header)
 {
-    uint32_t most = a->phase == AMQP_PHASE_OPEN ? LIMIT_AMQP_FRAME_BYTES
-                                                : LIMIT_AMQP_FIRST_FRAME_BYTES;
-    uint32_t offset = 4u * head[4];
-    return frame_size(head) <= most && offset >= AMQP_HEAD_BYTES &&
-           offset <= frame_size(head) && head[5] == (a->phase == AMQP_PHASE_SASL);
+    uint32_t max = a->phase == AMQP_PHASE_OPEN ? LIMIT_AMQP_FRAME_BYTES
+                                               : LIMIT_AMQP_FIRST_FRAME_BYTES;
+    uint32_t offset = 4u * header[4];
+    return frame_size(header) <= max && offset >= AMQP_FRAME_HEADER_BYTES &&
+           offset <= frame_size(header) && header[5] == (a->phase == AMQP_PHASE_SASL);
 }
 
 /* False: it has to wait, and comes again. */
@@ -165,13 +165,13 @@ on_frame(struct amqp *a, const uint8_t *frame)
         return true; /* a heartbeat */
     if (!amqp_read(&body, &performative) || performative.type != AMQP_LIST) {
         amqp_close(a, ENDING_MALFORMED,
-                   AMQP_BECAUSE("decode-error",
-                                "A frame does not begin with a performative."));
+                   AMQP_ERROR_OF("decode-error",
+                                 "A frame does not begin with a performative."));
         return true;
     }
     uint8_t kind = performative.descriptor;
     if (kind == AMQP_DETACH || kind == AMQP_END || kind == AMQP_CLOSE) {
-        a->is_leaving = a->stream->is_busy = a->stream->unanswered_requests > 0;
+        a->is_leaving = a->stream->is_busy = a->stream->pending_requests > 0;
         if (a->is_leaving)
             return false;
         a->is_due = !list_is_empty(&a->due); /* the others go on */
@@ -188,16 +188,16 @@ on_frame(struct amqp *a, const uint8_t *frame)
 static size_t
 take_one(struct amqp *a, struct slice data)
 {
-    if (data.size < AMQP_HEAD_BYTES)
+    if (data.size < AMQP_FRAME_HEADER_BYTES)
         return 0;
     if (a->phase == AMQP_PHASE_HEADER) {
         on_header(a, data.data);
-        return AMQP_HEAD_BYTES;
+        return AMQP_FRAME_HEADER_BYTES;
     }
-    if (!is_good_head(a, data.data)) {
+    if (!is_valid_header(a, data.data)) {
         amqp_close(a, ENDING_MALFORMED,
-                   AMQP_BECAUSE("connection:framing-error",
-                                "A frame has a bad size, offset or type."));
+                   AMQP_ERROR_OF("connection:framing-error",
+                                 "A frame has a bad size, offset or type."));
         return 0;
     }
     size_t size = frame_size(data.data);
@@ -209,15 +209,15 @@ static void
 note_partial(struct amqp *a, struct slice rest, bool took_any)
 {
     struct stream *s = a->stream;
-    bool is_long = a->partial != NULL || (rest.size >= AMQP_HEAD_BYTES &&
+    bool is_long = a->partial != NULL || (rest.size >= AMQP_FRAME_HEADER_BYTES &&
                                           frame_size(rest.data) > OUTPUT_RECORD_BYTES);
     s->partial.held_bytes = a->partial == NULL ? 0 : a->partial->parts.size;
-    s->partial.most_bytes =
+    s->partial.max_bytes =
         is_long ? LIMIT_AMQP_MESSAGE_BYTES + LIMIT_AMQP_FRAME_BYTES : 0;
     if (a->partial == NULL && rest.size == 0)
         s->partial.since_ms = 0;
-    else if (s->partial.since_ms == 0 || (took_any && !s->partial.goes_on))
-        s->partial.since_ms = s->turn->now_ms;
+    else if (s->partial.since_ms == 0 || (took_any && !s->partial.continues))
+        s->partial.since_ms = s->tick->now_ms;
 }
 
 static size_t
@@ -226,15 +226,15 @@ take(struct stream *s, uint8_t *data, size_t size)
     struct amqp *a = s->state;
     size_t at = 0;
     size_t used;
-    a->heard_ms = s->turn->now_ms;
-    s->partial.goes_on = a->partial != NULL;
+    a->received_ms = s->tick->now_ms;
+    s->partial.continues = a->partial != NULL;
     amqp_check_login(a);
-    while (stream_may_ask(s) &&
+    while (stream_may_request(s) &&
            (used = take_one(a, slice_of(data + at, size - at))) > 0)
         at += used;
     a->leavings = a->is_leaving ? a->leavings + 1 : 0;
     note_partial(a, slice_of(data + at, size - at), at > 0);
-    amqp_weigh(a);
+    amqp_account(a);
     set_due(a);
     return at;
 }
@@ -244,57 +244,58 @@ take(struct stream *s, uint8_t *data, size_t size)
 static void
 on_reply(struct amqp *a, struct amqp_link *link, const struct request *r)
 {
-    link->asked--;
-    if (r->parcel.kind == PARCEL_PUBLISH)
-        amqp_publish_answered(a, link, r);
-    else if (r->parcel.kind == PARCEL_SETTLE)
-        amqp_settle_answered(a, link, r);
-    else if (r->parcel.kind == PARCEL_LOGIN)
-        amqp_attach_answered(a, link, &r->reply);
+    link->pending_requests--;
+    if (r->rpc.kind == RPC_PUBLISH)
+        amqp_publish_replied(a, link, r);
+    else if (r->rpc.kind == RPC_SETTLE)
+        amqp_settle_replied(a, link, r);
+    else if (r->rpc.kind == RPC_LOGIN)
+        amqp_attach_replied(a, link, &r->reply);
     if (amqp_link_has_failed(link))
         amqp_link_fail(a, link, link->error); /* this may have been the last */
-    if (r->parcel.kind == PARCEL_LOGIN || amqp_link_has_failed(link))
-        amqp_weigh(a);
-    if (a->stream->unanswered_requests == 0)
+    if (r->rpc.kind == RPC_LOGIN || amqp_link_has_failed(link))
+        amqp_account(a);
+    if (a->stream->pending_requests == 0)
         a->stream->is_busy = false;
 }
 
 /* What it did not ask for. */
 static void
-on_news(struct amqp *a, struct amqp_link *link, const struct parcel *parcel)
+on_news(struct amqp *a, struct amqp_link *link, const struct rpc_msg *rpc)
 {
-    if (parcel->kind == PARCEL_DRAINED)
-        amqp_drained(a, link, CONTAINER_OF(parcel, struct drained, parcel)->drain);
-    else if (parcel->kind == PARCEL_NOTICE)
-        amqp_withdraw(a, link, &CONTAINER_OF(parcel, struct notice, parcel)->id);
-    else if (parcel->kind == PARCEL_CLOSE)
+    if (rpc->kind == RPC_DRAINED)
+        amqp_drained(a, link, CONTAINER_OF(rpc, struct drained, rpc)->drain);
+    else if (rpc->kind == RPC_REVOCATION)
+        amqp_withdraw(a, link, &CONTAINER_OF(rpc, struct revocation, rpc)->id);
+    else if (rpc->kind == RPC_CLOSE)
         amqp_link_fail(
             a, link,
-            AMQP_BECAUSE("link:detach-forced",
-                         "The queue was deleted, or an operator has ended this link."));
-    amqp_weigh(a);
+            AMQP_ERROR_OF(
+                "link:detach-forced",
+                "The queue was deleted, or an operator has ended this link."));
+    amqp_account(a);
 }
 
 /* A probe is for no link, and AMQP has no question that all clients answer. */
 static void
-give(struct stream *s, struct parcel *parcel)
+give(struct stream *s, struct rpc_msg *rpc)
 {
     struct amqp *a = s->state;
-    struct amqp_entry *entry = amqp_index_find(&a->links, parcel_client(parcel->conn));
+    struct amqp_entry *entry = amqp_index_find(&a->links, rpc_client(rpc->conn));
     struct amqp_link *link =
         entry == NULL ? NULL : CONTAINER_OF(entry, struct amqp_link, in_connection);
     bool is_attached = link != NULL && !amqp_link_has_failed(link);
-    if (is_attached && parcel->kind == PARCEL_DELIVERY) {
-        amqp_deliver(a, link, CONTAINER_OF(parcel, struct delivery, parcel));
-        parcel = NULL;
-    } else if (link != NULL && parcel->kind <= PARCEL_REFUSED) {
-        on_reply(a, link, CONTAINER_OF(parcel, struct request, parcel));
+    if (is_attached && rpc->kind == RPC_DELIVERY) {
+        amqp_deliver(a, link, CONTAINER_OF(rpc, struct delivery, rpc));
+        rpc = NULL;
+    } else if (link != NULL && rpc->kind <= RPC_REFUSED) {
+        on_reply(a, link, CONTAINER_OF(rpc, struct request, rpc));
     } else if (is_attached) {
-        on_news(a, link, parcel);
-    } else if (parcel->kind == PARCEL_CLOSE && parcel_client(parcel->conn) == 0) {
+        on_news(a, link, rpc);
+    } else if (rpc->kind == RPC_CLOSE && rpc_client(rpc->conn) == 0) {
         s->ending = ENDING_SILENT; /* answers that it waits for will never come */
     }
-    parcel_free(parcel);
+    rpc_free(rpc);
     set_due(a);
 }
 
@@ -303,16 +304,16 @@ give(struct stream *s, struct parcel *parcel)
 static void *
 thread_new(const void *options)
 {
-    struct amqp_tools *t = mem_try_calloc(1, sizeof *t);
+    struct amqp_thread_context *t = mem_try_calloc(1, sizeof *t);
     if (t != NULL)
         t->options = *(const struct amqp_options *)options;
     return t;
 }
 
 static void
-thread_free(void *tools)
+thread_free(void *context)
 {
-    struct amqp_tools *t = tools;
+    struct amqp_thread_context *t = context;
     if (t != NULL)
         access_keys_put(t->keys);
     mem_free(t);
@@ -325,7 +326,7 @@ open_state(struct stream *s)
     if (a == NULL)
         return NULL;
     a->stream = s;
-    a->tools = s->tools;
+    a->context = s->thread_context;
     amqp_index_init(&a->sessions);
     amqp_index_init(&a->links);
     list_init(&a->due);
@@ -346,26 +347,26 @@ close_state(struct stream *s)
 }
 
 static void
-end(struct stream *s, enum farewell why)
+end(struct stream *s, enum close_reason reason)
 {
     struct amqp *a = s->state;
-    switch (why) {
-    case FAREWELL_STOPPING:
+    switch (reason) {
+    case CLOSE_REASON_STOPPING:
         amqp_close(a, ENDING_SILENT,
-                   AMQP_BECAUSE("connection:forced",
-                                "This node stops. Connect again, to any node."));
+                   AMQP_ERROR_OF("connection:forced",
+                                 "This node stops. Connect again, to any node."));
         break;
-    case FAREWELL_TOO_SLOW:
+    case CLOSE_REASON_TOO_SLOW:
         amqp_close(a, ENDING_REFUSED,
-                   AMQP_BECAUSE("resource-limit-exceeded",
-                                "A frame or a message was not whole in time."));
+                   AMQP_ERROR_OF("resource-limit-exceeded",
+                                 "A frame or a message was not whole in time."));
         break;
-    case FAREWELL_NO_ROOM:
+    case CLOSE_REASON_NO_MEMORY:
         amqp_close(a, ENDING_FAILED, amqp_error_of(FAILURE_NO_MEMORY));
         break;
-    case FAREWELL_NO_TLS:
-        say_head(s, HEADER_TLS);
-        s->complaint = "This listener wants TLS.";
+    case CLOSE_REASON_NO_TLS:
+        send_header(s, HEADER_TLS);
+        s->close_detail = "This listener wants TLS.";
         break;
     }
 }
@@ -375,15 +376,15 @@ amqp_protocol(void)
 {
     static const struct protocol protocol = {
         .name = "amqp",
-        .tls_header = {(const uint8_t *)HEADER_TLS, AMQP_HEAD_BYTES},
+        .tls_header = {(const uint8_t *)HEADER_TLS, AMQP_FRAME_HEADER_BYTES},
         .keeps_deliveries = true,
         .thread_new = thread_new,
         .thread_free = thread_free,
         .open = open_state,
         .close = close_state,
-        .take = take,
-        .give = give,
-        .turn = turn,
+        .parse = take,
+        .deliver = give,
+        .tick = tick,
         .end = end,
     };
     return &protocol;

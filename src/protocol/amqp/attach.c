@@ -67,10 +67,10 @@ put_our_end(struct bytes *out,
 }
 
 static void
-answer(struct amqp *a,
-       struct amqp_link *link,
-       const struct attach *attach,
-       struct amqp_error error)
+send_attach_reply(struct amqp *a,
+                  struct amqp_link *link,
+                  const struct attach *attach,
+                  struct amqp_error error)
 {
     struct amqp_frame f = amqp_frame_begin(a, link->session, AMQP_ATTACH);
     amqp_put_value(f.out, &attach->name);
@@ -97,7 +97,7 @@ answer(struct amqp *a,
         f.out->size = f.begin;
         amqp_close(
             a, ENDING_REFUSED,
-            AMQP_BECAUSE(
+            AMQP_ERROR_OF(
                 "frame-size-too-small",
                 "The answer to an attach does not fit the client's max-frame-size."));
     }
@@ -106,23 +106,24 @@ answer(struct amqp *a,
 }
 
 void
-amqp_attach_answered(struct amqp *a, struct amqp_link *link, const struct reply *reply)
+amqp_attach_replied(struct amqp *a, struct amqp_link *link, const struct reply *reply)
 {
-    struct slice kept = blob_slice(link->attach);
+    struct slice stored = blob_slice(link->attach);
     struct amqp_value performative;
     struct attach attach;
-    (void)!amqp_read(&kept, &performative); /* it was read before */
+    (void)!amqp_read(&stored, &performative); /* it was read before */
     (void)read_attach(&performative, &attach);
     if (link->is_producer)
         link->max_message_bytes = reply->number;
-    answer(a, link, &attach, reply->code == 0 ? AMQP_FINE : amqp_error_of(reply->code));
+    send_attach_reply(a, link, &attach,
+                      reply->code == 0 ? AMQP_NO_ERROR : amqp_error_of(reply->code));
     amqp_link_forget_attach(a, link);
     if (a->stream->ending != ENDING_NONE || amqp_link_has_failed(link))
         return;
     if (link->is_producer)
         amqp_grant_credit(a, link);
     else if (link->owes_echo)
-        amqp_say_flow(a, link->session, link);
+        amqp_send_flow(a, link->session, link);
 }
 
 /* --- The question --- */
@@ -133,13 +134,13 @@ read_address(struct slice address, struct amqp_link *link)
     link->is_topic = slice_begins_with(address, "topics/");
     if (!(link->is_topic || slice_begins_with(address, "queues/")) ||
         address.size == PREFIX_BYTES)
-        return AMQP_BECAUSE("not-found", "An address is queues/NAME or topics/NAME.");
+        return AMQP_ERROR_OF("not-found", "An address is queues/NAME or topics/NAME.");
     struct slice name =
         slice_of(address.data + PREFIX_BYTES, address.size - PREFIX_BYTES);
     if (name.size > LIMIT_QUEUE_NAME_BYTES || memchr(name.data, 0, name.size) != NULL)
         return amqp_error_of(FAILURE_NAME);
     memcpy(link->queue, name.data, name.size);
-    return AMQP_FINE;
+    return AMQP_NO_ERROR;
 }
 
 /* Finds the link's queue, or what is asked for that queues do not have. */
@@ -148,56 +149,56 @@ read_our_end(const struct attach *attach, struct amqp_link *link)
 {
     struct amqp_fields f = amqp_fields_of(&attach->ours);
     if (attach->ours.descriptor == AMQP_COORDINATOR)
-        return AMQP_BECAUSE("not-implemented", "There are no transactions.");
+        return AMQP_ERROR_OF("not-implemented", "There are no transactions.");
     if (attach->receive_mode != RECEIVE_FIRST)
-        return AMQP_BECAUSE("not-implemented", "The only rcv-settle-mode is first.");
+        return AMQP_ERROR_OF("not-implemented", "The only rcv-settle-mode is first.");
     struct amqp_value address = amqp_next(&f);
     amqp_skip(&f, 3); /* durable, expiry-policy, timeout */
     if (amqp_next_bool(&f))
-        return AMQP_BECAUSE("not-implemented", "There are no dynamic nodes.");
+        return AMQP_ERROR_OF("not-implemented", "There are no dynamic nodes.");
     if (!link->is_producer) {
         amqp_skip(&f, 1); /* dynamic-node-properties */
         struct amqp_value mode = amqp_next(&f);
         if (mode.type != AMQP_NULL && !amqp_is_text(&mode, "move"))
-            return AMQP_BECAUSE("invalid-field",
-                                "The distribution-mode of a queue is move.");
+            return AMQP_ERROR_OF("invalid-field",
+                                 "The distribution-mode of a queue is move.");
         if (amqp_next_of(&f, AMQP_MAP).number > 0)
-            return AMQP_BECAUSE("not-implemented",
-                                "Queues have no filters or selectors.");
+            return AMQP_ERROR_OF("not-implemented",
+                                 "Queues have no filters or selectors.");
     }
     if (f.is_bad)
-        return AMQP_BECAUSE("decode-error", "The source or target is malformed.");
+        return AMQP_ERROR_OF("decode-error", "The source or target is malformed.");
     return read_address(address.data, link);
 }
 
 /* The door never learns which half of a verdict the broker went by, so a link ends when
  * either becomes stricter. */
 struct amqp_error
-amqp_check_right(const struct amqp *a, struct amqp_link *link)
+amqp_check_permission(const struct amqp *a, struct amqp_link *link)
 {
     if (a->identity.id_size == 0)
-        return AMQP_FINE;
-    const struct access_key *key =
-        access_key_find(a->tools->keys, slice_of(a->identity.id, a->identity.id_size));
+        return AMQP_NO_ERROR;
+    const struct access_key *key = access_key_find(
+        a->context->keys, slice_of(a->identity.id, a->identity.id_size));
     uint8_t needed = link->is_producer ? ACCESS_PUBLISH : ACCESS_CONSUME;
     struct access_verdict now;
-    if (key != NULL && access_judge(key, slice_from_text(link->queue), needed, &now)) {
+    if (key != NULL && access_check(key, slice_from_text(link->queue), needed, &now)) {
         if (link->login == NULL)
             link->verdict = now;
         if (now.denies_queue <= link->verdict.denies_queue &&
             now.denies_dlq <= link->verdict.denies_dlq)
-            return AMQP_FINE;
+            return AMQP_NO_ERROR;
     }
-    return AMQP_BECAUSE("unauthorized-access",
-                        link->is_producer
-                            ? "The access key may not publish to this queue."
-                            : "The access key may not consume this queue.");
+    return AMQP_ERROR_OF("unauthorized-access",
+                         link->is_producer
+                             ? "The access key may not publish to this queue."
+                             : "The access key may not consume this queue.");
 }
 
 static void
 ask_broker(struct amqp *a, struct amqp_link *link, struct slice performative)
 {
-    struct request *r = amqp_link_ask(a, link, PARCEL_LOGIN, slice_of(NULL, 0), 0);
+    struct request *r = amqp_link_request(a, link, RPC_LOGIN, slice_of(NULL, 0), 0);
     if (r == NULL)
         return;
     struct link_fields *fields = &r->login->link;
@@ -208,25 +209,25 @@ ask_broker(struct amqp *a, struct amqp_link *link, struct slice performative)
               VIA_AMQP, slice_of(a->identity.id, a->identity.id_size));
     fields->verdict = link->verdict;
     fields->is_topic = link->is_topic;
-    fields->may_create = a->tools->options.may_create;
-    fields->is_taking = link->is_presettled;
+    fields->may_create = a->context->options.may_create;
+    fields->is_presettled = link->is_presettled;
     link->login->reports_all = link->is_presettled; /* until then it fills its queue */
     link->attach = blob_copy(performative);
-    a->weight_bytes += performative.size;
+    a->accounted_bytes += performative.size;
 }
 
 static struct amqp_error
 check_handle(const struct amqp *a, const struct amqp_session *session, uint32_t handle)
 {
     if (handle >= LIMIT_AMQP_LINKS)
-        return AMQP_BECAUSE("connection:framing-error",
-                            "A handle is above handle-max.");
+        return AMQP_ERROR_OF("connection:framing-error",
+                             "A handle is above handle-max.");
     if (amqp_index_find(&session->links, handle) != NULL)
-        return AMQP_BECAUSE("session:handle-in-use", "Another link has this handle.");
+        return AMQP_ERROR_OF("session:handle-in-use", "Another link has this handle.");
     if (a->links.count == LIMIT_AMQP_LINKS)
-        return AMQP_BECAUSE("resource-limit-exceeded",
-                            "The connection has too many links.");
-    return AMQP_FINE;
+        return AMQP_ERROR_OF("resource-limit-exceeded",
+                             "The connection has too many links.");
+    return AMQP_NO_ERROR;
 }
 
 void
@@ -254,9 +255,9 @@ amqp_on_attach(struct amqp *a,
         link->max_message_bytes = attach.max_message_bytes;
     error = read_our_end(&attach, link);
     if (error.condition == NULL)
-        error = amqp_check_right(a, link);
+        error = amqp_check_permission(a, link);
     if (error.condition == NULL)
-        ask_broker(a, link, performative->whole);
+        ask_broker(a, link, performative->encoded);
     else
-        answer(a, link, &attach, error);
+        send_attach_reply(a, link, &attach, error);
 }

@@ -10,13 +10,13 @@
 #include "protocol/amqp/message.h"
 
 /* Of a frame without its payload, at most. */
-#define TRANSFER_HEAD_BYTES (56 + AMQP_HEADER_BYTES)
+#define TRANSFER_HEADER_BYTES (56 + AMQP_HEADER_BYTES)
 
 static struct delivery *
 first_waiting(const struct amqp_link *link)
 {
     struct list_node *node = list_first(&link->waiting);
-    return node == NULL ? NULL : CONTAINER_OF(node, struct delivery, parcel.in_queue);
+    return node == NULL ? NULL : CONTAINER_OF(node, struct delivery, rpc.in_queue);
 }
 
 /* The broker hears that it has left, when all that is in the output has. */
@@ -40,7 +40,7 @@ pass_over(struct amqp *a, struct amqp_link *link, struct delivery *d)
         count_as_sent(a, link, d);
     else
         output_count(link->login, d->charge_bytes);
-    parcel_free(&d->parcel);
+    rpc_free(&d->rpc);
     amqp_mark_due(a, link->session);
 }
 
@@ -51,7 +51,8 @@ give_back_waiting(struct amqp *a, struct amqp_link *link)
 {
     struct delivery *d;
     while ((d = first_waiting(link)) != NULL) {
-        struct request *r = amqp_link_ask(a, link, PARCEL_SETTLE, slice_of(NULL, 0), 0);
+        struct request *r =
+            amqp_link_request(a, link, RPC_SETTLE, slice_of(NULL, 0), 0);
         if (r == NULL)
             return;
         r->settle = (struct settle_fields){
@@ -65,7 +66,7 @@ end_drain(struct amqp *a, struct amqp_link *link)
 {
     link->delivery_count += link->credit;
     link->credit = 0;
-    amqp_say_flow(a, link->session, link);
+    amqp_send_flow(a, link->session, link);
     link->is_draining = link->is_drained = false;
 }
 
@@ -96,11 +97,11 @@ amqp_set_credit(struct amqp *a, struct amqp_link *link, uint32_t credit, bool is
     link->credit = credit;
     link->is_draining = is_drain;
     link->is_drained = false;
-    if (now.limit != link->told.limit || now.drain != link->told.drain) {
+    if (now.limit != link->reported.limit || now.drain != link->reported.drain) {
         struct request *r =
-            amqp_link_ask(a, link, PARCEL_CAPACITY, slice_of(NULL, 0), 0);
+            amqp_link_request(a, link, RPC_CAPACITY, slice_of(NULL, 0), 0);
         if (r != NULL)
-            r->credit = link->told = now;
+            r->credit = link->reported = now;
     }
     update(a, link);
 }
@@ -110,14 +111,14 @@ amqp_set_credit(struct amqp *a, struct amqp_link *link, uint32_t credit, bool is
 void
 amqp_deliver(struct amqp *a, struct amqp_link *link, struct delivery *d)
 {
-    list_push_back(&link->waiting, &d->parcel.in_queue);
+    list_push_back(&link->waiting, &d->rpc.in_queue);
     update(a, link);
 }
 
 void
 amqp_drained(struct amqp *a, struct amqp_link *link, uint64_t drain)
 {
-    link->is_drained = drain == link->told.drain; /* else a later flow counts */
+    link->is_drained = drain == link->reported.drain; /* else a later flow counts */
     update(a, link);
 }
 
@@ -125,7 +126,7 @@ amqp_drained(struct amqp *a, struct amqp_link *link, uint64_t drain)
 void
 amqp_withdraw(struct amqp *a, struct amqp_link *link, const struct uuid *message)
 {
-    amqp_weigh_sending(a, link, message);
+    amqp_account_sending(a, link, message);
     LIST_FOREACH (node, &link->unsettled) {
         struct amqp_unsettled *u = CONTAINER_OF(node, struct amqp_unsettled, in_link);
         if (uuid_compare(&u->message, message) != 0)
@@ -135,7 +136,7 @@ amqp_withdraw(struct amqp *a, struct amqp_link *link, const struct uuid *message
         return;
     }
     LIST_FOREACH (node, &link->waiting) {
-        struct delivery *d = CONTAINER_OF(node, struct delivery, parcel.in_queue);
+        struct delivery *d = CONTAINER_OF(node, struct delivery, rpc.in_queue);
         if (uuid_compare(&d->id, message) != 0)
             continue;
         pass_over(a, link, d);
@@ -148,13 +149,13 @@ amqp_withdraw(struct amqp *a, struct amqp_link *link, const struct uuid *message
 
 /* The next frame of what the session is sending. header: in the first one, else NULL. */
 static void
-say_transfer(struct amqp *a,
-             struct amqp_session *session,
-             const struct amqp_header *header)
+send_transfer(struct amqp *a,
+              struct amqp_session *session,
+              const struct amqp_header *header)
 {
     struct amqp_sending *sending = &session->sending;
     struct amqp_link *link = sending->link;
-    size_t room = a->max_frame_bytes - TRANSFER_HEAD_BYTES;
+    size_t room = a->max_frame_bytes - TRANSFER_HEADER_BYTES;
     bool has_more = sending->rest.size > room;
     size_t size = has_more ? room : sending->rest.size;
     struct amqp_frame f = amqp_frame_begin(a, session, AMQP_TRANSFER);
@@ -212,7 +213,7 @@ begin_delivery(struct amqp *a, struct amqp_link *link)
         pass_over(a, link, d); /* it counts as given, or it would block the queue */
         amqp_link_fail(
             a, link,
-            AMQP_BECAUSE(
+            AMQP_ERROR_OF(
                 "link:message-size-exceeded",
                 "The next message is longer than the receiver's max-message-size."));
         return;
@@ -220,11 +221,11 @@ begin_delivery(struct amqp *a, struct amqp_link *link)
     amqp_link_unqueue(link, d);
     session->sending = (struct amqp_sending){link, d, rest, 0};
     if (is_copied)
-        amqp_weigh_sending(a, link, &d->id);
+        amqp_account_sending(a, link, &d->id);
     session->next_delivery++;
     link->delivery_count++;
     link->credit--;
-    say_transfer(a, session, &header);
+    send_transfer(a, session, &header);
 }
 
 /* For the next delivery of a session that has a consumer ready. */
@@ -235,8 +236,8 @@ has_memory(struct amqp *a, const struct amqp_session *session)
         CONTAINER_OF(list_first(&session->ready), struct amqp_link, in_ready));
     if (!amqp_message_needs_copy(d) || d->body->size < STREAM_LONG_BYTES)
         return true;
-    amqp_weigh(a);
-    return a->stream->calls->may_copy(a->stream);
+    amqp_account(a);
+    return a->stream->ops->may_copy(a->stream);
 }
 
 bool
@@ -247,7 +248,7 @@ amqp_send(struct amqp *a, struct amqp_session *session)
         if (amqp_is_output_full(a))
             return false;
         if (session->sending.link != NULL)
-            say_transfer(a, session, NULL);
+            send_transfer(a, session, NULL);
         else if (!has_memory(a, session))
             return false;
         else

@@ -4,8 +4,8 @@
 
 #include <string.h>
 
-#define LONG_FORM           0x10 /* added to the constructor of a short one */
-#define COMPOUND_HEAD_BYTES 8    /* size and count */
+#define LONG_FORM             0x10 /* added to the constructor of a short one */
+#define COMPOUND_HEADER_BYTES 8    /* size and count */
 
 /* A constructor, and a number of so many bytes. */
 static inline void
@@ -102,7 +102,7 @@ amqp_put_value(struct bytes *out, const struct amqp_value *value)
     if (value->type == AMQP_NULL)
         amqp_put_nulls(out, 1);
     else
-        bytes_put_slice(out, value->whole);
+        bytes_put_slice(out, value->encoded);
 }
 
 void
@@ -114,8 +114,8 @@ amqp_put_descriptor(struct bytes *out, uint8_t code)
 static size_t
 begin_compound(struct bytes *out, uint8_t code)
 {
-    put_fixed(out, code, 0, COMPOUND_HEAD_BYTES);
-    return out->size - COMPOUND_HEAD_BYTES;
+    put_fixed(out, code, 0, COMPOUND_HEADER_BYTES);
+    return out->size - COMPOUND_HEADER_BYTES;
 }
 
 size_t

@@ -7,24 +7,25 @@ struct amqp_error
 amqp_error_of(unsigned code)
 {
     const char *text = failure_text(code);
-    if (code == FAILURE_QUEUES || code == FAILURE_NO_MEMORY || code == FAILURE_NO_ROOM)
-        return AMQP_BECAUSE("resource-limit-exceeded", text);
+    if (code == FAILURE_QUEUES || code == FAILURE_NO_MEMORY ||
+        code == FAILURE_NO_DISK_SPACE)
+        return AMQP_ERROR_OF("resource-limit-exceeded", text);
     if (code == FAILURE_IS_TOPIC)
-        return AMQP_BECAUSE("not-allowed", text);
+        return AMQP_ERROR_OF("not-allowed", text);
     switch (failure_kind(code)) {
     case FAILURE_KIND_REQUEST:
-        return AMQP_BECAUSE("invalid-field", text);
+        return AMQP_ERROR_OF("invalid-field", text);
     case FAILURE_KIND_LOGIN:
-        return AMQP_BECAUSE("unauthorized-access", text);
+        return AMQP_ERROR_OF("unauthorized-access", text);
     case FAILURE_KIND_ABSENT:
-        return AMQP_BECAUSE("not-found", text);
+        return AMQP_ERROR_OF("not-found", text);
     case FAILURE_KIND_FULL:
-        return AMQP_BECAUSE("resource-limit-exceeded", text);
+        return AMQP_ERROR_OF("resource-limit-exceeded", text);
     case FAILURE_KIND_CONFLICT:
-        return AMQP_BECAUSE("precondition-failed", text);
+        return AMQP_ERROR_OF("precondition-failed", text);
     case FAILURE_KIND_SERVER:
     case FAILURE_KIND_DONE:
         break;
     }
-    return AMQP_BECAUSE("internal-error", text);
+    return AMQP_ERROR_OF("internal-error", text);
 }

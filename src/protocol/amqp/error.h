@@ -11,8 +11,8 @@ struct amqp_error {
     const char *text;
 };
 
-#define AMQP_FINE                     ((struct amqp_error){NULL, NULL})
-#define AMQP_BECAUSE(condition, text) ((struct amqp_error){"amqp:" condition, text})
+#define AMQP_NO_ERROR                  ((struct amqp_error){NULL, NULL})
+#define AMQP_ERROR_OF(condition, text) ((struct amqp_error){"amqp:" condition, text})
 
 /* Of a code of rpc/error.h. */
 struct amqp_error amqp_error_of(unsigned code);

@@ -7,7 +7,7 @@
  *   6      2    channel
  *   8      ...  the performative, a described list; after a transfer its payload
  *
- * All that is written here fits AMQP_LEAST_FRAME_BYTES. */
+ * All that is written here fits AMQP_MIN_FRAME_BYTES. */
 #include "protocol/amqp/internal.h"
 
 struct amqp_frame
@@ -18,11 +18,11 @@ amqp_frame_begin(struct amqp *a,
     struct bytes *out = output_begin(&a->stream->out);
     uint64_t channel = session == NULL ? 0 : session->in_connection.number;
     size_t begin = out->size;
-    uint8_t *head = bytes_extend(out, AMQP_HEAD_BYTES);
-    head[4] = AMQP_HEAD_BYTES / 4;
-    head[5] = a->phase == AMQP_PHASE_SASL;
-    head[6] = (uint8_t)(channel >> 8);
-    head[7] = (uint8_t)channel;
+    uint8_t *header = bytes_extend(out, AMQP_FRAME_HEADER_BYTES);
+    header[4] = AMQP_FRAME_HEADER_BYTES / 4;
+    header[5] = a->phase == AMQP_PHASE_SASL;
+    header[6] = (uint8_t)(channel >> 8);
+    header[7] = (uint8_t)channel;
     return (struct amqp_frame){out, begin, amqp_begin_list(out, performative)};
 }
 
@@ -54,7 +54,7 @@ put_error(struct bytes *out, struct amqp_error error)
 }
 
 void
-amqp_say_open(struct amqp *a)
+amqp_send_open(struct amqp *a)
 {
     /* Without it JMS refuses to send a message with a delivery delay. */
     static const char *const offered[] = {"DELAYED_DELIVERY"};
@@ -63,16 +63,16 @@ amqp_say_open(struct amqp *a)
     amqp_put_nulls(f.out, 1);                            /* hostname */
     amqp_put_uint(f.out, LIMIT_AMQP_FRAME_BYTES);
     amqp_put_ushort(f.out, LIMIT_AMQP_SESSIONS - 1);
-    amqp_put_uint(f.out, a->tools->options.idle_ms);
+    amqp_put_uint(f.out, a->context->options.idle_ms);
     amqp_put_nulls(f.out, 2); /* locales */
     amqp_put_symbols(f.out, offered, 1);
     amqp_frame_end(&f, 8);
 }
 
 void
-amqp_say_flow(struct amqp *a,
-              const struct amqp_session *session,
-              const struct amqp_link *link)
+amqp_send_flow(struct amqp *a,
+               const struct amqp_session *session,
+               const struct amqp_link *link)
 {
     struct amqp_frame f = amqp_frame_begin(a, session, AMQP_FLOW);
     amqp_put_uint(f.out, session->next_incoming);
@@ -90,9 +90,9 @@ amqp_say_flow(struct amqp *a,
 }
 
 void
-amqp_say_detach(struct amqp *a, const struct amqp_link *link, bool is_closed)
+amqp_send_detach(struct amqp *a, const struct amqp_link *link, bool is_closed)
 {
-    amqp_say_settled(a, link->session);
+    amqp_send_settled(a, link->session);
     struct amqp_frame f = amqp_frame_begin(a, link->session, AMQP_DETACH);
     amqp_put_uint(f.out, (uint32_t)link->in_session.number);
     amqp_put_bool(f.out, is_closed);
@@ -103,10 +103,10 @@ amqp_say_detach(struct amqp *a, const struct amqp_link *link, bool is_closed)
 /* --- Dispositions --- */
 
 static void
-say_disposition(struct amqp *a,
-                const struct amqp_session *session,
-                const struct amqp_range *range,
-                struct amqp_error error)
+send_disposition(struct amqp *a,
+                 const struct amqp_session *session,
+                 const struct amqp_range *range,
+                 struct amqp_error error)
 {
     struct amqp_frame f = amqp_frame_begin(a, session, AMQP_DISPOSITION);
     amqp_put_bool(f.out, range->is_producers); /* our role is receiver */
@@ -123,22 +123,22 @@ say_disposition(struct amqp *a,
 }
 
 void
-amqp_say_settled(struct amqp *a, struct amqp_session *session)
+amqp_send_settled(struct amqp *a, struct amqp_session *session)
 {
     if (session->settled.count > 0)
-        say_disposition(a, session, &session->settled, AMQP_FINE);
+        send_disposition(a, session, &session->settled, AMQP_NO_ERROR);
     session->settled.count = 0;
 }
 
 void
-amqp_say_rejected(struct amqp *a,
-                  struct amqp_session *session,
-                  uint32_t id,
-                  struct amqp_error error)
+amqp_send_rejected(struct amqp *a,
+                   struct amqp_session *session,
+                   uint32_t id,
+                   struct amqp_error error)
 {
-    amqp_say_settled(a, session);
-    say_disposition(a, session, &(struct amqp_range){id, 1, AMQP_REJECTED, true},
-                    error);
+    amqp_send_settled(a, session);
+    send_disposition(a, session, &(struct amqp_range){id, 1, AMQP_REJECTED, true},
+                     error);
 }
 
 void
@@ -159,7 +159,7 @@ amqp_settle(struct amqp *a, const struct amqp_link *link, uint32_t id, uint8_t o
         range->count++;
         return;
     }
-    amqp_say_settled(a, link->session);
+    amqp_send_settled(a, link->session);
     *range = (struct amqp_range){id, 1, outcome, link->is_producer};
     amqp_mark_due(a, link->session);
 }
@@ -173,13 +173,13 @@ amqp_close(struct amqp *a, enum ending ending, struct amqp_error error)
         return;
     a->stream->ending = ending;
     if (ending != ENDING_SILENT)
-        a->stream->complaint = error.text;
+        a->stream->close_detail = error.text;
     if (a->phase < AMQP_PHASE_OPENING)
         return;
     if (a->phase == AMQP_PHASE_OPENING)
-        amqp_say_open(a); /* no other frame may be the first */
+        amqp_send_open(a); /* no other frame may be the first */
     LIST_FOREACH (node, &a->due)
-        amqp_say_settled(a, CONTAINER_OF(node, struct amqp_session, in_due));
+        amqp_send_settled(a, CONTAINER_OF(node, struct amqp_session, in_due));
     struct amqp_frame f = amqp_frame_begin(a, NULL, AMQP_CLOSE);
     put_error(f.out, error);
     amqp_frame_end(&f, 1);
@@ -190,7 +190,7 @@ amqp_check_fields(struct amqp *a, const struct amqp_fields *f)
 {
     if (f->is_bad)
         amqp_close(a, ENDING_MALFORMED,
-                   AMQP_BECAUSE(
+                   AMQP_ERROR_OF(
                        "decode-error",
                        "A field of a performative is missing or has the wrong type."));
     return !f->is_bad;

@@ -23,10 +23,10 @@
 #include "protocol/amqp/encode.h"
 #include "protocol/amqp/error.h"
 
-#define AMQP_HEAD_BYTES        8 /* of a frame, and a protocol header */
-#define AMQP_LEAST_FRAME_BYTES 512
+#define AMQP_FRAME_HEADER_BYTES 8 /* of a frame, and a protocol header */
+#define AMQP_MIN_FRAME_BYTES    512
 /* Our windows of sessions hold nobody back: credit and the socket do. */
-#define AMQP_WINDOW            INT32_MAX
+#define AMQP_WINDOW             INT32_MAX
 
 /* HEADER ──► SASL ──► HEADER ──► OPENING ──► OPEN; the first two may be left out. */
 enum amqp_phase {
@@ -72,8 +72,8 @@ struct amqp_link {
     bool is_topic; /* by its address */
     bool is_producer;
     bool is_presettled;
-    bool owes_echo; /* attaching: a flow was asked for */
-    uint32_t asked; /* requests that the broker has not answered */
+    bool owes_echo;            /* attaching: a flow was asked for */
+    uint32_t pending_requests; /* requests that the broker has not answered */
     uint32_t delivery_count;
     uint32_t credit;
     uint64_t max_message_bytes; /* that its receiving end takes; 0: any */
@@ -81,17 +81,17 @@ struct amqp_link {
     struct access_verdict verdict; /* with which the broker was asked */
 
     /* A producer's. */
-    bool is_within; /* more frames of a transfer are to come */
+    bool is_in_transfer; /* more frames of a transfer are to come */
     struct amqp_transfer transfer;
     struct bytes parts;
 
     /* A consumer's. */
     struct list waiting; /* deliveries of the broker that are not begun */
     struct list unsettled;
-    struct list_node in_ready; /* linked: one waits, and there is credit */
-    uint64_t handled;          /* deliveries of the broker that wait no more */
-    uint64_t sent_end;         /* where the last of them ends in the output */
-    struct credit_fields told; /* to the broker, last */
+    struct list_node in_ready;     /* linked: one waits, and there is credit */
+    uint64_t handled;              /* deliveries of the broker that wait no more */
+    uint64_t sent_end;             /* where the last of them ends in the output */
+    struct credit_fields reported; /* to the broker, last */
     bool is_draining;
     bool is_drained; /* the broker has no more for this drain */
 };
@@ -101,7 +101,7 @@ struct amqp_sending {
     struct amqp_link *link; /* NULL: none */
     struct delivery *delivery;
     struct slice rest;
-    size_t weight_bytes; /* counted in the connection's */
+    size_t accounted_bytes; /* counted in the connection's */
 };
 
 /* Deliveries in a row that are settled alike, in one frame at the end of the turn. */
@@ -139,15 +139,15 @@ struct amqp_identity {
 
 struct amqp {
     struct stream *stream;
-    struct amqp_tools *tools;
+    struct amqp_thread_context *context;
     enum amqp_phase phase;
     bool is_logged_in;
     struct amqp_identity identity;
     uint32_t max_frame_bytes; /* the client's */
     uint32_t heartbeat_ms;    /* 0: it wants none */
-    uint64_t heard_ms;
-    uint64_t spoke_ms;
-    uint64_t spoken; /* the end of the output then */
+    uint64_t received_ms;
+    uint64_t sent_ms;
+    uint64_t sent_position; /* the end of the output then */
     struct tree sessions;
     struct tree links;
     struct list due;   /* sessions that may have something to send */
@@ -162,12 +162,12 @@ struct amqp {
     uint64_t last_drain;
     /* The producer for whose unfinished message the sockets keep room, or NULL. */
     struct amqp_link *partial;
-    size_t parts_bytes;  /* of all unfinished messages */
-    size_t weight_bytes; /* of sessions, links and what they keep: amqp_weigh() */
+    size_t parts_bytes;     /* of all unfinished messages */
+    size_t accounted_bytes; /* of sessions, links and what they keep: amqp_account() */
 };
 
 /* What the connections of a thread share. */
-struct amqp_tools {
+struct amqp_thread_context {
     struct amqp_options options;
     struct access_keys *keys; /* the newest that were seen, or NULL */
     uint64_t keys_version;    /* grows when they are others */
@@ -196,9 +196,9 @@ void amqp_on_attach(struct amqp *a,
                     struct amqp_session *session,
                     const struct amqp_value *performative);
 void
-amqp_attach_answered(struct amqp *a, struct amqp_link *link, const struct reply *reply);
+amqp_attach_replied(struct amqp *a, struct amqp_link *link, const struct reply *reply);
 /* Why the connection's key may not have this link, if it may not. */
-struct amqp_error amqp_check_right(const struct amqp *a, struct amqp_link *link);
+struct amqp_error amqp_check_permission(const struct amqp *a, struct amqp_link *link);
 
 /* --- producer.c --- */
 
@@ -208,7 +208,7 @@ void amqp_on_transfer(struct amqp *a,
                       struct amqp_fields *f,
                       struct slice payload);
 void
-amqp_publish_answered(struct amqp *a, struct amqp_link *link, const struct request *r);
+amqp_publish_replied(struct amqp *a, struct amqp_link *link, const struct request *r);
 /* Gives it more when half is used. */
 void amqp_grant_credit(struct amqp *a, struct amqp_link *link);
 
@@ -236,7 +236,7 @@ void amqp_on_disposition(struct amqp *a,
                          struct amqp_session *session,
                          struct amqp_fields *f);
 void
-amqp_settle_answered(struct amqp *a, struct amqp_link *link, const struct request *r);
+amqp_settle_replied(struct amqp *a, struct amqp_link *link, const struct request *r);
 
 /* --- link.c --- */
 
@@ -250,11 +250,11 @@ struct amqp_link *
 amqp_link_new(struct amqp *a, struct amqp_session *session, uint32_t handle);
 /* A request that is on its way when the turn ends: the caller fills it in. size: of what
  * it will own. */
-struct request *amqp_link_ask(struct amqp *a,
-                              struct amqp_link *link,
-                              enum parcel_kind kind,
-                              struct slice context,
-                              size_t size);
+struct request *amqp_link_request(struct amqp *a,
+                                  struct amqp_link *link,
+                                  enum rpc_kind kind,
+                                  struct slice context,
+                                  size_t size);
 
 /* Detaches it once the broker has answered all that it asked. The first error stays. */
 void amqp_link_fail(struct amqp *a, struct amqp_link *link, struct amqp_error error);
@@ -266,12 +266,12 @@ void amqp_link_forget_parts(struct amqp *a, struct amqp_link *link);
 void amqp_link_unqueue(struct amqp_link *link, struct delivery *d);
 void amqp_unsettled_free(struct amqp_unsettled *u);
 /* Tells the sockets of the memory that no limit of the broker covers. */
-void amqp_weigh(struct amqp *a);
+void amqp_account(struct amqp *a);
 /* If that message is being sent on the link, its body is in memory for this connection
  * alone from now on. */
-void amqp_weigh_sending(struct amqp *a,
-                        const struct amqp_link *link,
-                        const struct uuid *message);
+void amqp_account_sending(struct amqp *a,
+                          const struct amqp_link *link,
+                          const struct uuid *message);
 void amqp_sending_fini(struct amqp *a, struct amqp_sending *sending);
 
 static inline bool
@@ -297,20 +297,20 @@ void amqp_frame_end(const struct amqp_frame *frame, uint32_t fields);
 /* A payload was appended to it. */
 void amqp_frame_extend(const struct amqp_frame *frame);
 
-void amqp_say_open(struct amqp *a);
+void amqp_send_open(struct amqp *a);
 /* link NULL: of the session alone. */
-void amqp_say_flow(struct amqp *a,
-                   const struct amqp_session *session,
-                   const struct amqp_link *link);
-void amqp_say_detach(struct amqp *a, const struct amqp_link *link, bool is_closed);
-void amqp_say_rejected(struct amqp *a,
-                       struct amqp_session *session,
-                       uint32_t id,
-                       struct amqp_error error);
-/* Settles a delivery of the link by the end of the turn, or by amqp_say_settled(). */
+void amqp_send_flow(struct amqp *a,
+                    const struct amqp_session *session,
+                    const struct amqp_link *link);
+void amqp_send_detach(struct amqp *a, const struct amqp_link *link, bool is_closed);
+void amqp_send_rejected(struct amqp *a,
+                        struct amqp_session *session,
+                        uint32_t id,
+                        struct amqp_error error);
+/* Settles a delivery of the link by the end of the turn, or by amqp_send_settled(). */
 void
 amqp_settle(struct amqp *a, const struct amqp_link *link, uint32_t id, uint8_t outcome);
-void amqp_say_settled(struct amqp *a, struct amqp_session *session);
+void amqp_send_settled(struct amqp *a, struct amqp_session *session);
 /* The session is looked at when the turn ends. */
 void amqp_mark_due(struct amqp *a, struct amqp_session *session);
 /* Ends the connection, with a close where the phase has one. */

@@ -6,8 +6,8 @@
 
 #include "base/mem.h"
 
-#define ANSWER_BYTES      48   /* about a disposition */
-#define FREE_WEIGHT_BYTES 8192 /* a few sessions and links weigh nothing */
+#define REPLY_BYTES          48   /* about a disposition */
+#define FREE_ACCOUNTED_BYTES 8192 /* a few sessions and links weigh nothing */
 
 /* --- Finding by number --- */
 
@@ -55,7 +55,7 @@ static uint32_t
 next_client(struct amqp *a)
 {
     do /* bound: LIMIT_AMQP_LINKS */
-        a->last_client = a->last_client % (PARCEL_CLIENTS - 1) + 1;
+        a->last_client = a->last_client % (RPC_CLIENTS - 1) + 1;
     while (amqp_index_find(&a->links, a->last_client) != NULL);
     return a->last_client;
 }
@@ -75,30 +75,30 @@ amqp_link_new(struct amqp *a, struct amqp_session *session, uint32_t handle)
     list_init(&link->unsettled);
     tree_insert(&session->links, &link->in_session.node);
     tree_insert(&a->links, &link->in_connection.node);
-    a->weight_bytes += sizeof *link;
+    a->accounted_bytes += sizeof *link;
     return link;
 }
 
 struct request *
-amqp_link_ask(struct amqp *a,
-              struct amqp_link *link,
-              enum parcel_kind kind,
-              struct slice context,
-              size_t size)
+amqp_link_request(struct amqp *a,
+                  struct amqp_link *link,
+                  enum rpc_kind kind,
+                  struct slice context,
+                  size_t size)
 {
     struct stream *s = a->stream;
-    uint64_t number = parcel_number(s->number, (uint32_t)link->in_connection.number);
+    uint64_t number = rpc_client_id(s->number, (uint32_t)link->in_connection.number);
     struct request *r = request_new(kind, number, context);
-    if (r != NULL && kind == PARCEL_LOGIN)
-        link->login = s->calls->log_in(s, r);
+    if (r != NULL && kind == RPC_LOGIN)
+        link->login = s->ops->log_in(s, r);
     else if (r != NULL)
-        stream_ask(s, r, size, ANSWER_BYTES);
+        stream_send_request(s, r, size, REPLY_BYTES);
     if (r == NULL || link->login == NULL) {
         s->ending = ENDING_NO_MEMORY;
         return NULL;
     }
-    a->logins += kind == PARCEL_LOGIN;
-    link->asked++;
+    a->logins += kind == RPC_LOGIN;
+    link->pending_requests++;
     return r;
 }
 
@@ -106,7 +106,7 @@ void
 amqp_link_forget_attach(struct amqp *a, struct amqp_link *link)
 {
     if (link->attach != NULL)
-        a->weight_bytes -= link->attach->size;
+        a->accounted_bytes -= link->attach->size;
     blob_put(link->attach);
     link->attach = NULL;
 }
@@ -116,17 +116,17 @@ amqp_link_forget_parts(struct amqp *a, struct amqp_link *link)
 {
     if (a->partial == link) {
         a->partial = NULL;
-        a->stream->partial.goes_on = false;
+        a->stream->partial.continues = false;
     }
     a->parts_bytes -= link->parts.size;
     bytes_fini(&link->parts);
-    link->is_within = false;
+    link->is_in_transfer = false;
 }
 
 void
 amqp_link_unqueue(struct amqp_link *link, struct delivery *d)
 {
-    list_remove(&d->parcel.in_queue);
+    list_remove(&d->rpc.in_queue);
     link->handled++;
 }
 
@@ -141,33 +141,33 @@ amqp_unsettled_free(struct amqp_unsettled *u)
 /* The broker's limit of links has room for a session with each. Were they weighed, an
  * idle connection with many would be dropped for what others do not read. */
 void
-amqp_weigh(struct amqp *a)
+amqp_account(struct amqp *a)
 {
     size_t sessions = a->logins < a->sessions.count ? a->logins : a->sessions.count;
     size_t covered =
         a->logins * sizeof(struct amqp_link) + sessions * sizeof(struct amqp_session);
     size_t reserved = a->partial == NULL ? 0 : a->partial->parts.size;
-    size_t weight = a->weight_bytes - covered + a->parts_bytes - reserved;
-    a->stream->kept_bytes = weight > FREE_WEIGHT_BYTES ? weight : 0;
+    size_t accounted = a->accounted_bytes - covered + a->parts_bytes - reserved;
+    a->stream->stored_bytes = accounted > FREE_ACCOUNTED_BYTES ? accounted : 0;
 }
 
 void
-amqp_weigh_sending(struct amqp *a,
-                   const struct amqp_link *link,
-                   const struct uuid *message)
+amqp_account_sending(struct amqp *a,
+                     const struct amqp_link *link,
+                     const struct uuid *message)
 {
     struct amqp_sending *sending = &link->session->sending;
     if (sending->link != link || uuid_compare(&sending->delivery->id, message) != 0)
         return;
-    a->weight_bytes += sending->delivery->body->size - sending->weight_bytes;
-    sending->weight_bytes = sending->delivery->body->size;
+    a->accounted_bytes += sending->delivery->body->size - sending->accounted_bytes;
+    sending->accounted_bytes = sending->delivery->body->size;
 }
 
 void
 amqp_sending_fini(struct amqp *a, struct amqp_sending *sending)
 {
-    a->weight_bytes -= sending->weight_bytes;
-    parcel_free(&sending->delivery->parcel);
+    a->accounted_bytes -= sending->accounted_bytes;
+    rpc_free(&sending->delivery->rpc);
     *sending = (struct amqp_sending){0};
 }
 
@@ -181,9 +181,9 @@ stop(struct amqp *a, struct amqp_link *link)
     if (list_is_linked(&link->in_ready))
         list_remove(&link->in_ready);
     LIST_FOREACH_SAFE (node, &link->waiting) {
-        struct delivery *d = CONTAINER_OF(node, struct delivery, parcel.in_queue);
+        struct delivery *d = CONTAINER_OF(node, struct delivery, rpc.in_queue);
         amqp_link_unqueue(link, d);
-        parcel_free(&d->parcel);
+        rpc_free(&d->rpc);
     }
     LIST_FOREACH_SAFE (node, &link->unsettled)
         amqp_unsettled_free(CONTAINER_OF(node, struct amqp_unsettled, in_link));
@@ -194,7 +194,7 @@ static void
 leave_broker(struct amqp *a, struct amqp_link *link)
 {
     if (link->login != NULL && a->stream->ending == ENDING_NONE)
-        a->stream->calls->log_out(a->stream, link->login);
+        a->stream->ops->log_out(a->stream, link->login);
     a->logins -= link->login != NULL;
     link->login = NULL;
 }
@@ -206,11 +206,12 @@ amqp_link_fail(struct amqp *a, struct amqp_link *link, struct amqp_error error)
         link->error = error;
         stop(a, link);
     }
-    if (link->asked > 0 || link->is_detached || a->stream->ending != ENDING_NONE)
+    if (link->pending_requests > 0 || link->is_detached ||
+        a->stream->ending != ENDING_NONE)
         return;
     link->is_detached = true;
     leave_broker(a, link);
-    amqp_say_detach(a, link, true);
+    amqp_send_detach(a, link, true);
 }
 
 void
@@ -221,6 +222,6 @@ amqp_link_free(struct amqp *a, struct amqp_link *link)
     amqp_link_forget_attach(a, link);
     tree_remove(&link->session->links, &link->in_session.node);
     tree_remove(&a->links, &link->in_connection.node);
-    a->weight_bytes -= sizeof *link;
+    a->accounted_bytes -= sizeof *link;
     mem_free(link);
 }

@@ -13,7 +13,7 @@
 #define SASL_AUTH 1
 
 static void
-renew_keys(struct amqp_tools *t)
+renew_keys(struct amqp_thread_context *t)
 {
     struct access_keys *keys = t->options.keys_cb(t->options.context);
     t->keys_version += keys != t->keys;
@@ -35,7 +35,7 @@ has_secret(const struct amqp_identity *who, const struct access_key *key, int wh
 static bool
 verify(struct amqp *a)
 {
-    const struct amqp_tools *t = a->tools;
+    const struct amqp_thread_context *t = a->context;
     struct amqp_identity *who = &a->identity;
     const struct access_key *key =
         access_key_find(t->keys, slice_of(who->id, who->id_size));
@@ -48,7 +48,7 @@ verify(struct amqp *a)
     uint64_t wall_ms = t->options.wall_ms_cb(t->options.context);
     if (!has_secret(who, key, 1) || wall_ms >= key->until_ms)
         return false;
-    who->until_ms = a->stream->turn->now_ms + (key->until_ms - wall_ms);
+    who->until_ms = a->stream->tick->now_ms + (key->until_ms - wall_ms);
     return true;
 }
 
@@ -58,19 +58,19 @@ amqp_check_login(struct amqp *a)
     const struct amqp_identity *who = &a->identity;
     if (who->id_size == 0)
         return;
-    renew_keys(a->tools);
-    if (who->keys_version == a->tools->keys_version &&
-        a->stream->turn->now_ms < who->until_ms)
+    renew_keys(a->context);
+    if (who->keys_version == a->context->keys_version &&
+        a->stream->tick->now_ms < who->until_ms)
         return;
     if (!verify(a)) {
         amqp_close(a, ENDING_REFUSED,
-                   AMQP_BECAUSE("unauthorized-access",
-                                "The access key was deleted, or has another secret."));
+                   AMQP_ERROR_OF("unauthorized-access",
+                                 "The access key was deleted, or has another secret."));
         return;
     }
     for (struct tree_node *n = tree_first(&a->links); n != NULL; n = tree_next(n)) {
         struct amqp_link *link = CONTAINER_OF(n, struct amqp_link, in_connection.node);
-        struct amqp_error error = amqp_check_right(a, link);
+        struct amqp_error error = amqp_check_permission(a, link);
         if (error.condition != NULL)
             amqp_link_fail(a, link, error);
     }
@@ -87,7 +87,7 @@ log_in_as(struct amqp *a, struct slice id, struct slice wanted)
         return false;
     memcpy(a->identity.id, id.data, id.size);
     a->identity.id_size = (uint8_t)id.size;
-    renew_keys(a->tools);
+    renew_keys(a->context);
     return verify(a);
 }
 
@@ -114,18 +114,18 @@ log_in_plain(struct amqp *a, struct slice response)
 }
 
 static void
-conclude(struct amqp *a, bool is_good)
+conclude(struct amqp *a, bool is_valid)
 {
     struct amqp_frame f = amqp_frame_begin(a, NULL, AMQP_SASL_OUTCOME);
-    amqp_put_ubyte(f.out, is_good ? SASL_OK : SASL_AUTH);
+    amqp_put_ubyte(f.out, is_valid ? SASL_OK : SASL_AUTH);
     amqp_frame_end(&f, 1);
     a->phase = AMQP_PHASE_HEADER;
-    a->is_logged_in = is_good;
-    if (!is_good)
+    a->is_logged_in = is_valid;
+    if (!is_valid)
         amqp_close(
             a, ENDING_REFUSED,
-            AMQP_BECAUSE("unauthorized-access",
-                         "A login failed: no such access key, secret or mechanism."));
+            AMQP_ERROR_OF("unauthorized-access",
+                          "A login failed: no such access key, secret or mechanism."));
 }
 
 void
@@ -139,10 +139,10 @@ amqp_on_sasl(struct amqp *a, const struct amqp_value *performative)
     else if (amqp_is_text(&mechanism, "PLAIN"))
         conclude(a, log_in_plain(a, response));
     else if (amqp_is_text(&mechanism, "EXTERNAL"))
-        conclude(a, log_in_as(a, a->stream->calls->peer_name(a->stream), response));
+        conclude(a, log_in_as(a, a->stream->ops->peer_name(a->stream), response));
     else
         conclude(a, amqp_is_text(&mechanism, "ANONYMOUS") &&
-                        !a->tools->options.needs_login);
+                        !a->context->options.needs_login);
 }
 
 void
@@ -150,10 +150,10 @@ amqp_offer_mechanisms(struct amqp *a)
 {
     const char *names[3];
     uint32_t count = 0;
-    if (a->stream->calls->peer_name(a->stream).size > 0)
+    if (a->stream->ops->peer_name(a->stream).size > 0)
         names[count++] = "EXTERNAL";
     names[count++] = "PLAIN";
-    if (!a->tools->options.needs_login)
+    if (!a->context->options.needs_login)
         names[count++] = "ANONYMOUS";
     struct amqp_frame f = amqp_frame_begin(a, NULL, AMQP_SASL_MECHANISMS);
     amqp_put_symbols(f.out, names, count);

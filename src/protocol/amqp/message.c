@@ -66,12 +66,12 @@ read_annotations(const struct amqp_options *options,
         if (is_time || amqp_is_text(&key, "x-opt-delivery-delay")) {
             uint64_t from_ms = is_time ? options->wall_ms_cb(options->context) : 0;
             if (!read_delay(&value, from_ms, &delay_ms))
-                return AMQP_BECAUSE("invalid-field",
-                                    "A delivery delay or time is whole milliseconds, "
-                                    "at most a hundred years from now.");
+                return AMQP_ERROR_OF("invalid-field",
+                                     "A delivery delay or time is whole milliseconds, "
+                                     "at most a hundred years from now.");
         } else if (amqp_is_text(&key, "x-opt-dedup-id")) {
             if (!is_dedup_id(&value))
-                return AMQP_BECAUSE(
+                return AMQP_ERROR_OF(
                     "invalid-field",
                     "x-opt-dedup-id is a string, binary or UUID of 1 to 128 bytes.");
             *ret_dedup = value.data;
@@ -79,7 +79,7 @@ read_annotations(const struct amqp_options *options,
     }
     fields->delay_secs = (uint32_t)(delay_ms / 1000);
     fields->delay_rest_ms = (uint32_t)(delay_ms % 1000);
-    return AMQP_FINE;
+    return AMQP_NO_ERROR;
 }
 
 /* A group id that cannot be a key still names its group: by its hash, in room. */
@@ -137,8 +137,8 @@ amqp_message_publish(const struct amqp_options *options,
     struct message_fields *fields = &ret_publish->fields;
     struct amqp_header header;
     if (!read_header(&sections->header, &header))
-        return AMQP_BECAUSE("decode-error",
-                            "A field of the header has the wrong type.");
+        return AMQP_ERROR_OF("decode-error",
+                             "A field of the header has the wrong type.");
     *fields = message_fields_default();
     fields->type = BODY_AMQP;
     fields->durability = header.is_durable ? 2 : 1;
@@ -187,20 +187,20 @@ amqp_message_split(const struct delivery *d, struct amqp_header *ret_header)
 }
 
 static void
-put_fact(struct bytes *out, const struct fact *fact)
+put_fact(struct bytes *out, const struct system_attribute *fact)
 {
-    amqp_put_symbol(out, fact_info(fact->id)->amqp);
-    switch (fact_info(fact->id)->type) {
-    case FACT_IS_NUMBER:
+    amqp_put_symbol(out, system_attribute_info(fact->id)->amqp);
+    switch (system_attribute_info(fact->id)->type) {
+    case SYSTEM_ATTRIBUTE_IS_NUMBER:
         amqp_put_long(out, (int64_t)fact->number);
         break;
-    case FACT_IS_TIME:
+    case SYSTEM_ATTRIBUTE_IS_TIME:
         amqp_put_timestamp(out, fact->number);
         break;
-    case FACT_IS_TEXT:
+    case SYSTEM_ATTRIBUTE_IS_TEXT:
         amqp_put_string(out, fact->text);
         break;
-    case FACT_IS_TRUE:
+    case SYSTEM_ATTRIBUTE_IS_TRUE:
         amqp_put_bool(out, true);
         break;
     }
@@ -209,8 +209,8 @@ put_fact(struct bytes *out, const struct fact *fact)
 static bool
 names_fact(const struct amqp_value *key)
 {
-    for (enum fact_id id = 0; id < FACT_COUNT; id++)
-        if (amqp_is_text(key, fact_info(id)->amqp))
+    for (enum system_attribute_id id = 0; id < SYSTEM_ATTRIBUTE_COUNT; id++)
+        if (amqp_is_text(key, system_attribute_info(id)->amqp))
             return true;
     return false;
 }
@@ -221,8 +221,9 @@ put_annotations(struct bytes *out,
                 const struct delivery *d,
                 const struct amqp_value *own)
 {
-    struct fact facts[FACT_COUNT];
-    size_t count = facts_of(d->body, &d->fields, delivery_death(d), facts);
+    struct system_attribute facts[SYSTEM_ATTRIBUTE_COUNT];
+    size_t count =
+        system_attributes_of(d->body, &d->fields, delivery_dead_letter(d), facts);
     amqp_put_descriptor(out, AMQP_MESSAGE_ANNOTATIONS);
     size_t map = amqp_begin_map(out);
     for (size_t i = 0; i < count; i++)
@@ -248,14 +249,14 @@ put_annotated(struct bytes *out, const struct delivery *d)
     struct amqp_value section;
     for (struct slice rest = all; amqp_read(&rest, &section);) {
         if (section.descriptor < AMQP_MESSAGE_ANNOTATIONS)
-            bytes_put_slice(out, section.whole);
+            bytes_put_slice(out, section.encoded);
         else if (section.descriptor == AMQP_MESSAGE_ANNOTATIONS)
             own = section;
     }
     put_annotations(out, d, &own);
     for (struct slice rest = all; amqp_read(&rest, &section);)
         if (section.descriptor > AMQP_MESSAGE_ANNOTATIONS)
-            bytes_put_slice(out, section.whole);
+            bytes_put_slice(out, section.encoded);
 }
 
 static void

@@ -52,7 +52,7 @@ settle_range(struct amqp *a,
     a->settling_end = 0;
     while ((entry = amqp_index_from(&session->unsettled, range[0])) != NULL &&
            entry->number <= range[1] && entry->number < end) {
-        if (a->stream->unanswered_requests >= LIMIT_UNANSWERED_REQUESTS) {
+        if (a->stream->pending_requests >= LIMIT_PENDING_REQUESTS) {
             a->settling_end = end;
             break;
         }
@@ -61,7 +61,7 @@ settle_range(struct amqp *a,
         struct awaited awaited = {(uint32_t)entry->number,
                                   is_known ? state->descriptor : AMQP_RELEASED};
         struct slice context = slice_of(&awaited, is_settled ? 0 : sizeof awaited);
-        struct request *r = amqp_link_ask(a, u->link, PARCEL_SETTLE, context, 0);
+        struct request *r = amqp_link_request(a, u->link, RPC_SETTLE, context, 0);
         if (r == NULL)
             break;
         r->settle = (struct settle_fields){
@@ -70,7 +70,7 @@ settle_range(struct amqp *a,
             .outcome = outcome,
             .reason = reason == NULL ? NULL : blob_get(reason),
         };
-        amqp_weigh_sending(a, u->link, &u->message);
+        amqp_account_sending(a, u->link, &u->message);
         amqp_unsettled_free(u);
     }
     blob_put(reason);
@@ -100,7 +100,7 @@ amqp_on_disposition(struct amqp *a, struct amqp_session *session, struct amqp_fi
 
 /* An outcome that the broker refused is not confirmed: the message was not held. */
 void
-amqp_settle_answered(struct amqp *a, struct amqp_link *link, const struct request *r)
+amqp_settle_replied(struct amqp *a, struct amqp_link *link, const struct request *r)
 {
     struct awaited awaited;
     if (r->context_size == 0)

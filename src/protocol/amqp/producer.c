@@ -11,11 +11,11 @@
 void
 amqp_grant_credit(struct amqp *a, struct amqp_link *link)
 {
-    if (link->credit + link->asked > LIMIT_AMQP_CREDIT / 2 || link->attach != NULL ||
-        amqp_link_has_failed(link))
+    if (link->credit + link->pending_requests > LIMIT_AMQP_CREDIT / 2 ||
+        link->attach != NULL || amqp_link_has_failed(link))
         return;
-    link->credit = LIMIT_AMQP_CREDIT - link->asked;
-    amqp_say_flow(a, link->session, link);
+    link->credit = LIMIT_AMQP_CREDIT - link->pending_requests;
+    amqp_send_flow(a, link->session, link);
 }
 
 static void
@@ -25,7 +25,7 @@ reject(struct amqp *a,
        struct amqp_error error)
 {
     if (!transfer->is_settled)
-        amqp_say_rejected(a, link->session, transfer->id, error);
+        amqp_send_rejected(a, link->session, transfer->id, error);
 }
 
 /* The message, and the link with it. */
@@ -49,24 +49,24 @@ publish(struct amqp *a, struct amqp_link *link, struct slice message)
     }
     if (!amqp_sections_read(message, &sections)) {
         reject(a, link, transfer,
-               AMQP_BECAUSE("decode-error",
-                            "The payload is not the sections of a message."));
+               AMQP_ERROR_OF("decode-error",
+                             "The payload is not the sections of a message."));
         return;
     }
     if (sections.body.descriptor == AMQP_SEQUENCE) {
         refuse(a, link,
-               AMQP_BECAUSE("not-implemented",
-                            "A body is Data or an AmqpValue, not an AmqpSequence."));
+               AMQP_ERROR_OF("not-implemented",
+                             "A body is Data or an AmqpValue, not an AmqpSequence."));
         return;
     }
-    struct amqp_error error = amqp_message_publish(&a->tools->options, message,
+    struct amqp_error error = amqp_message_publish(&a->context->options, message,
                                                    &sections, link->is_topic, &fields);
     if (error.condition != NULL) {
         reject(a, link, transfer, error);
         return;
     }
-    struct request *r = amqp_link_ask(
-        a, link, PARCEL_PUBLISH, slice_of(transfer, sizeof *transfer), message.size);
+    struct request *r = amqp_link_request(
+        a, link, RPC_PUBLISH, slice_of(transfer, sizeof *transfer), message.size);
     if (r != NULL)
         r->publish = fields;
     else
@@ -74,7 +74,7 @@ publish(struct amqp *a, struct amqp_link *link, struct slice message)
 }
 
 void
-amqp_publish_answered(struct amqp *a, struct amqp_link *link, const struct request *r)
+amqp_publish_replied(struct amqp *a, struct amqp_link *link, const struct request *r)
 {
     struct amqp_transfer transfer;
     memcpy(&transfer, r->context, sizeof transfer);
@@ -91,23 +91,23 @@ take_part(struct amqp *a, struct amqp_link *link, struct slice part, bool has_mo
     if (link->parts.size + part.size > link->max_message_bytes) {
         refuse(
             a, link,
-            AMQP_BECAUSE("link:message-size-exceeded",
-                         "The message is longer than the queue's max-message-bytes."));
+            AMQP_ERROR_OF("link:message-size-exceeded",
+                          "The message is longer than the queue's max-message-bytes."));
         return;
     }
-    if (!link->is_within && !has_more) {
+    if (!link->is_in_transfer && !has_more) {
         publish(a, link, part);
         return;
     }
     if (a->parts_bytes + part.size > LIMIT_AMQP_PARTS_BYTES) {
         refuse(a, link,
-               AMQP_BECAUSE("resource-limit-exceeded",
-                            "Too many messages of this connection are unfinished."));
+               AMQP_ERROR_OF("resource-limit-exceeded",
+                             "Too many messages of this connection are unfinished."));
         return;
     }
-    if (!link->is_within && a->partial == NULL)
+    if (!link->is_in_transfer && a->partial == NULL)
         a->partial = link;
-    link->is_within = true;
+    link->is_in_transfer = true;
     bytes_put_slice(&link->parts, part);
     a->parts_bytes += part.size;
     if (has_more)
@@ -123,7 +123,7 @@ amqp_on_transfer(struct amqp *a,
                  struct slice payload)
 {
     uint32_t id =
-        link->is_within ? amqp_next_uint(f, link->transfer.id) : amqp_need_uint(f);
+        link->is_in_transfer ? amqp_next_uint(f, link->transfer.id) : amqp_need_uint(f);
     amqp_skip(f, 1); /* delivery-tag */
     uint32_t format = amqp_next_uint(f, 0);
     bool is_settled = amqp_next_bool(f);
@@ -134,11 +134,11 @@ amqp_on_transfer(struct amqp *a,
     bool is_aborted = amqp_next_bool(f);
     if (!amqp_check_fields(a, f))
         return;
-    if (!link->is_within) {
+    if (!link->is_in_transfer) {
         if (link->credit == 0) {
             amqp_link_fail(a, link,
-                           AMQP_BECAUSE("link:transfer-limit-exceeded",
-                                        "A transfer came without credit."));
+                           AMQP_ERROR_OF("link:transfer-limit-exceeded",
+                                         "A transfer came without credit."));
             return;
         }
         link->credit--;
@@ -148,14 +148,15 @@ amqp_on_transfer(struct amqp *a,
     link->transfer.is_settled = link->transfer.is_settled || is_settled;
     if (id != link->transfer.id)
         refuse(a, link,
-               AMQP_BECAUSE("invalid-field",
-                            "A delivery began before the last one had ended."));
+               AMQP_ERROR_OF("invalid-field",
+                             "A delivery began before the last one had ended."));
     else if (is_aborted)
         amqp_link_forget_parts(a, link);
     else if (format != 0 || is_transactional)
-        refuse(a, link,
-               AMQP_BECAUSE("not-implemented",
-                            "There are no transactions, and no message-format but 0."));
+        refuse(
+            a, link,
+            AMQP_ERROR_OF("not-implemented",
+                          "There are no transactions, and no message-format but 0."));
     else
         take_part(a, link, payload, has_more);
     amqp_grant_credit(a, link); /* for those that the broker will not answer */

@@ -22,17 +22,17 @@ on_open(struct amqp *a, struct amqp_fields *f)
     uint32_t idle_ms = amqp_next_uint(f, 0);
     if (!amqp_check_fields(a, f))
         return;
-    if (frame_bytes < AMQP_LEAST_FRAME_BYTES)
-        frame_bytes = AMQP_LEAST_FRAME_BYTES; /* every peer has to take these */
+    if (frame_bytes < AMQP_MIN_FRAME_BYTES)
+        frame_bytes = AMQP_MIN_FRAME_BYTES; /* every peer has to take these */
     a->max_frame_bytes =
         frame_bytes < LIMIT_AMQP_FRAME_BYTES ? frame_bytes : LIMIT_AMQP_FRAME_BYTES;
     if (idle_ms > 0)
         a->heartbeat_ms = idle_ms / 2 > LIMIT_AMQP_HEARTBEAT_MS
                               ? idle_ms / 2
                               : LIMIT_AMQP_HEARTBEAT_MS;
-    amqp_say_open(a);
+    amqp_send_open(a);
     a->phase = AMQP_PHASE_OPEN;
-    a->stream->is_known = true;
+    a->stream->is_authenticated = true;
 }
 
 static void
@@ -55,7 +55,7 @@ on_begin(struct amqp *a, uint16_t channel, struct amqp_fields *f)
     amqp_index_init(&session->unsettled);
     list_init(&session->ready);
     tree_insert(&a->sessions, &session->in_connection.node);
-    a->weight_bytes += sizeof *session;
+    a->accounted_bytes += sizeof *session;
     struct amqp_frame frame = amqp_frame_begin(a, session, AMQP_BEGIN);
     amqp_put_ushort(frame.out, channel);
     amqp_put_uint(frame.out, session->next_outgoing);
@@ -74,14 +74,14 @@ amqp_session_free(struct amqp *a, struct amqp_session *session)
     if (list_is_linked(&session->in_due))
         list_remove(&session->in_due);
     tree_remove(&a->sessions, &session->in_connection.node);
-    a->weight_bytes -= sizeof *session;
+    a->accounted_bytes -= sizeof *session;
     mem_free(session);
 }
 
 static void
 on_end(struct amqp *a, struct amqp_session *session)
 {
-    amqp_say_settled(a, session);
+    amqp_send_settled(a, session);
     struct amqp_frame frame = amqp_frame_begin(a, session, AMQP_END);
     amqp_frame_end(&frame, 0);
     amqp_session_free(a, session);
@@ -99,7 +99,8 @@ need_link(struct amqp *a,
         return NULL;
     if (entry != NULL)
         return CONTAINER_OF(entry, struct amqp_link, in_session);
-    break_off(a, AMQP_BECAUSE("session:unattached-handle", "No link has this handle."));
+    break_off(a,
+              AMQP_ERROR_OF("session:unattached-handle", "No link has this handle."));
     return NULL;
 }
 
@@ -133,7 +134,7 @@ on_link_flow(struct amqp *a, struct amqp_link *link, struct amqp_fields *f)
     if (wants_echo && link->attach != NULL)
         link->owes_echo = true;
     else if (wants_echo)
-        amqp_say_flow(a, link->session, link);
+        amqp_send_flow(a, link->session, link);
 }
 
 static void
@@ -153,7 +154,7 @@ on_flow(struct amqp *a, struct amqp_session *session, struct amqp_fields *f)
     amqp_skip(f, 4); /* those of a link */
     bool wants_echo = amqp_next_bool(f);
     if (amqp_check_fields(a, f) && wants_echo)
-        amqp_say_flow(a, session, NULL);
+        amqp_send_flow(a, session, NULL);
 }
 
 static void
@@ -169,7 +170,7 @@ on_transfer(struct amqp *a,
     if (link->is_producer)
         amqp_on_transfer(a, link, f, payload);
     else
-        break_off(a, AMQP_BECAUSE("not-allowed", "A receiver has sent a transfer."));
+        break_off(a, AMQP_ERROR_OF("not-allowed", "A receiver has sent a transfer."));
 }
 
 static void
@@ -181,7 +182,7 @@ on_detach(struct amqp *a, struct amqp_session *session, struct amqp_fields *f)
     if (link == NULL)
         return;
     if (!link->is_detached)
-        amqp_say_detach(a, link, is_closed);
+        amqp_send_detach(a, link, is_closed);
     amqp_link_free(a, link);
 }
 
@@ -213,7 +214,7 @@ on_session_frame(struct amqp *a,
         break;
     default:
         break_off(a,
-                  AMQP_BECAUSE("illegal-state", "The channel has a session already."));
+                  AMQP_ERROR_OF("illegal-state", "The channel has a session already."));
     }
 }
 
@@ -227,21 +228,21 @@ amqp_on_performative(struct amqp *a,
     struct amqp_fields f = amqp_fields_of(performative);
     uint8_t kind = performative->descriptor;
     if (kind < AMQP_OPEN || kind > AMQP_CLOSE)
-        break_off(a, AMQP_BECAUSE("decode-error", "There is no such performative."));
+        break_off(a, AMQP_ERROR_OF("decode-error", "There is no such performative."));
     else if ((kind == AMQP_OPEN) != (a->phase == AMQP_PHASE_OPENING))
-        break_off(a, AMQP_BECAUSE("illegal-state", "An open comes first, and once."));
+        break_off(a, AMQP_ERROR_OF("illegal-state", "An open comes first, and once."));
     else if (kind == AMQP_OPEN)
         on_open(a, &f);
     else if (kind == AMQP_CLOSE)
-        amqp_close(a, ENDING_ANSWERED, AMQP_FINE);
+        amqp_close(a, ENDING_CLOSE_HANDSHAKE, AMQP_NO_ERROR);
     else if (entry != NULL)
         on_session_frame(a, CONTAINER_OF(entry, struct amqp_session, in_connection),
                          performative, payload);
     else if (channel >= LIMIT_AMQP_SESSIONS)
-        break_off(a, AMQP_BECAUSE("connection:framing-error",
-                                  "A channel is above channel-max."));
+        break_off(a, AMQP_ERROR_OF("connection:framing-error",
+                                   "A channel is above channel-max."));
     else if (kind == AMQP_BEGIN)
         on_begin(a, channel, &f);
     else
-        break_off(a, AMQP_BECAUSE("illegal-state", "The channel has no session."));
+        break_off(a, AMQP_ERROR_OF("illegal-state", "The channel has no session."));
 }

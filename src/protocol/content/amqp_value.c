@@ -115,7 +115,7 @@ amqp_read(struct slice *rest, struct amqp_value *ret_value)
         return false;
     if (descriptors > 1)
         ret_value->type = AMQP_OTHER;
-    ret_value->whole = slice_of(rest->data, rest->size - in.size);
+    ret_value->encoded = slice_of(rest->data, rest->size - in.size);
     *rest = in;
     return true;
 }

@@ -69,9 +69,9 @@ enum amqp_type {
 struct amqp_value {
     enum amqp_type type;
     uint8_t descriptor;
-    uint64_t number;    /* the bits of a number; the count of a list or map */
-    struct slice data;  /* after constructor, size and count */
-    struct slice whole; /* all of its encoding */
+    uint64_t number;      /* the bits of a number; the count of a list or map */
+    struct slice data;    /* after constructor, size and count */
+    struct slice encoded; /* all of its encoding */
 };
 
 /* Takes one value from the front of rest. False: there is no whole one. */

@@ -18,7 +18,7 @@
 #define UNESCAPE_BYTES 64 /* that unescaping may reserve beyond its text */
 
 static bool
-has_room(const struct content *c)
+has_capacity(const struct content *c)
 {
     return c->attribute_count < CONTENT_ATTRIBUTES;
 }
@@ -40,9 +40,9 @@ add(struct content *c, struct slice name, struct slice value, enum attribute_typ
 static struct slice
 unescape(struct content *c, struct slice raw)
 {
-    size_t begin = c->text_room.size;
-    json_unescape_loosely(raw, &c->text_room);
-    return slice_of(c->text_room.data + begin, c->text_room.size - begin);
+    size_t begin = c->text_buffer.size;
+    json_unescape_loosely(raw, &c->text_buffer);
+    return slice_of(c->text_buffer.data + begin, c->text_buffer.size - begin);
 }
 
 static void
@@ -50,22 +50,22 @@ read_json(struct content *c, struct slice object)
 {
     struct json_walk walk;
     struct json_item item;
-    bytes_reserve(&c->text_room, object.size + UNESCAPE_BYTES);
+    bytes_reserve(&c->text_buffer, object.size + UNESCAPE_BYTES);
     json_walk_begin(&walk, object);
     if (!json_walk_next(&walk, &item) || item.type != JSON_OBJECT)
         return;
-    while (has_room(c) && json_walk_next(&walk, &item) && item.type == JSON_STRING)
+    while (has_capacity(c) && json_walk_next(&walk, &item) && item.type == JSON_STRING)
         add(c, unescape(c, item.key), unescape(c, item.raw), ATTRIBUTE_TEXT);
 }
 
 static void
 read_sqs(struct content *c, struct slice block)
 {
-    struct kept kept;
-    struct kept_attribute a;
-    if (kept_read(block, &kept) != ST_OK)
+    struct sqs_block sqs_block;
+    struct sqs_block_attribute a;
+    if (sqs_block_read(block, &sqs_block) != ST_OK)
         return;
-    while (has_room(c) && kept_next(&kept.attributes, &a)) {
+    while (has_capacity(c) && sqs_block_next(&sqs_block.attributes, &a)) {
         bool is_number = slice_begins_with(a.type, "Number");
         add(c, a.name, a.value,
             a.is_binary ? ATTRIBUTE_BINARY
@@ -82,7 +82,7 @@ set_binary(struct content *c, struct slice bytes)
     c->type = BODY_BINARY;
     if (bytes.size > 0)
         base64_encode(bytes,
-                      bytes_extend(&c->body_room, base64_encoded_size(bytes.size)));
+                      bytes_extend(&c->body_buffer, base64_encoded_size(bytes.size)));
 }
 
 static void
@@ -114,9 +114,9 @@ read_amqp_body(struct content *c, struct slice message, const struct amqp_value 
     else if (body->type == AMQP_BINARY)
         set_binary(c, body->data);
     else if (is_text && utf8_is_valid(body->data))
-        json_escape(&c->body_room, body->data);
+        json_escape(&c->body_buffer, body->data);
     else if (body->type != AMQP_NULL)
-        set_encoded(c, body->whole);
+        set_encoded(c, body->encoded);
 }
 
 /* With few digits if these say it exactly, as for 0.1. False: it is not finite. */
@@ -140,7 +140,7 @@ format_float(const struct amqp_value *v, char out[NUMBER_BYTES])
 static void
 add_property(struct content *c, struct slice name, const struct amqp_value *v)
 {
-    char *text = memset(bytes_extend(&c->text_room, NUMBER_BYTES), 0, NUMBER_BYTES);
+    char *text = memset(bytes_extend(&c->text_buffer, NUMBER_BYTES), 0, NUMBER_BYTES);
     enum attribute_type type = ATTRIBUTE_NUMBER;
     struct uuid id;
     switch (v->type) {
@@ -160,7 +160,7 @@ add_property(struct content *c, struct slice name, const struct amqp_value *v)
     case AMQP_LIST:
     case AMQP_MAP:
     case AMQP_OTHER:
-        add(c, name, v->whole, ATTRIBUTE_BINARY);
+        add(c, name, v->encoded, ATTRIBUTE_BINARY);
         return;
     case AMQP_UNSIGNED:
         (void)snprintf(text, NUMBER_BYTES, "%" PRIu64, v->number);
@@ -185,8 +185,8 @@ read_amqp_properties(struct content *c, const struct amqp_value *map)
 {
     struct amqp_fields f = amqp_fields_of(map);
     size_t count = f.left / 2 < CONTENT_ATTRIBUTES ? f.left / 2 : CONTENT_ATTRIBUTES;
-    bytes_reserve(&c->text_room, count * NUMBER_BYTES);
-    for (; count > 0 && has_room(c); count--) {
+    bytes_reserve(&c->text_buffer, count * NUMBER_BYTES);
+    for (; count > 0 && has_capacity(c); count--) {
         struct amqp_value name = amqp_next(&f);
         struct amqp_value value = amqp_next(&f);
         if (name.type == AMQP_STRING || name.type == AMQP_SYMBOL)
@@ -204,8 +204,9 @@ read_amqp(struct content *c, struct slice message)
     } else {
         set_encoded(c, message);
     }
-    c->body = c->body_room.size > 0 ? slice_of(c->body_room.data, c->body_room.size)
-                                    : slice_from_text("");
+    c->body = c->body_buffer.size > 0
+                  ? slice_of(c->body_buffer.data, c->body_buffer.size)
+                  : slice_from_text("");
 }
 
 /* --- Of all --- */
@@ -255,7 +256,7 @@ content_init(struct content *c,
 static void
 add_label(struct content *c, struct slice name, struct slice label)
 {
-    if (label.size == 0 || !has_room(c))
+    if (label.size == 0 || !has_capacity(c))
         return;
     for (size_t i = 0; i < c->attribute_count; i++)
         if (slice_equal(c->attributes[i].name, name))
@@ -274,9 +275,10 @@ content_add_labels(struct content *c, const struct labels *labels)
 void
 content_fini(struct content *c)
 {
-    if (c->attributes == NULL && c->body_room.data == NULL && c->text_room.data == NULL)
+    if (c->attributes == NULL && c->body_buffer.data == NULL &&
+        c->text_buffer.data == NULL)
         return; /* most messages: three calls less */
     mem_free(c->attributes);
-    bytes_fini(&c->body_room);
-    bytes_fini(&c->text_room);
+    bytes_fini(&c->body_buffer);
+    bytes_fini(&c->text_buffer);
 }

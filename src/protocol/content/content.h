@@ -31,8 +31,8 @@ struct content {
     struct slice own; /* attributes of the reader's own kind, as they are kept */
     struct attribute *attributes; /* those of another kind: by name, each once */
     size_t attribute_count;
-    struct bytes body_room;
-    struct bytes text_room;
+    struct bytes body_buffer;
+    struct bytes text_buffer;
 };
 
 /* message, fields: as in struct message. Never fails: what cannot be read is passed on

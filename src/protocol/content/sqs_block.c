@@ -4,34 +4,34 @@
 #define MD5_BYTES 16
 
 void
-kept_put(const struct kept *kept, struct bytes *out)
+sqs_block_put(const struct sqs_block *sqs_block, struct bytes *out)
 {
-    bytes_reserve(out, MD5_BYTES + 5 + kept->sender.size + kept->dedup.size +
-                           kept->trace.size + kept->attributes.size);
-    bytes_put(out, kept->body_md5, MD5_BYTES);
-    bytes_put_u8(out, (uint8_t)kept->sender.size);
-    bytes_put_slice(out, kept->sender);
-    bytes_put_u8(out, (uint8_t)kept->dedup.size);
-    bytes_put_slice(out, kept->dedup);
-    bytes_put_u16(out, (uint16_t)kept->trace.size);
-    bytes_put_slice(out, kept->trace);
-    bytes_put_u8(out, kept->count);
-    bytes_put_slice(out, kept->attributes);
+    bytes_reserve(out, MD5_BYTES + 5 + sqs_block->sender.size + sqs_block->dedup.size +
+                           sqs_block->trace.size + sqs_block->attributes.size);
+    bytes_put(out, sqs_block->body_md5, MD5_BYTES);
+    bytes_put_u8(out, (uint8_t)sqs_block->sender.size);
+    bytes_put_slice(out, sqs_block->sender);
+    bytes_put_u8(out, (uint8_t)sqs_block->dedup.size);
+    bytes_put_slice(out, sqs_block->dedup);
+    bytes_put_u16(out, (uint16_t)sqs_block->trace.size);
+    bytes_put_slice(out, sqs_block->trace);
+    bytes_put_u8(out, sqs_block->count);
+    bytes_put_slice(out, sqs_block->attributes);
 }
 
 enum status
-kept_read(struct slice block, struct kept *ret_kept)
+sqs_block_read(struct slice block, struct sqs_block *ret_sqs_block)
 {
     struct reader r = reader_of(block);
-    struct kept kept = {.body_md5 = read_slice(&r, MD5_BYTES).data};
-    kept.sender = read_slice(&r, read_u8(&r));
-    kept.dedup = read_slice(&r, read_u8(&r));
-    kept.trace = read_slice(&r, read_u16(&r));
-    kept.count = read_u8(&r);
-    kept.attributes = read_slice(&r, reader_left(&r));
+    struct sqs_block sqs_block = {.body_md5 = read_slice(&r, MD5_BYTES).data};
+    sqs_block.sender = read_slice(&r, read_u8(&r));
+    sqs_block.dedup = read_slice(&r, read_u8(&r));
+    sqs_block.trace = read_slice(&r, read_u16(&r));
+    sqs_block.count = read_u8(&r);
+    sqs_block.attributes = read_slice(&r, reader_left(&r));
     if (r.bad)
         return ST_INVALID;
-    *ret_kept = kept;
+    *ret_sqs_block = sqs_block;
     return ST_OK;
 }
 
@@ -42,16 +42,16 @@ read_sized(struct reader *r)
 }
 
 bool
-kept_next(struct slice *rest, struct kept_attribute *ret)
+sqs_block_next(struct slice *rest, struct sqs_block_attribute *ret)
 {
     struct reader r = reader_of(*rest);
-    struct kept_attribute a = {.name = read_sized(&r)};
+    struct sqs_block_attribute a = {.name = read_sized(&r)};
     a.type = read_sized(&r);
-    a.is_binary = read_u8(&r) == KEPT_BINARY;
+    a.is_binary = read_u8(&r) == SQS_BLOCK_BINARY;
     a.value = read_sized(&r);
     if (r.bad)
         return false;
-    a.whole = slice_of(rest->data, rest->size - reader_left(&r));
+    a.encoded = slice_of(rest->data, rest->size - reader_left(&r));
     *rest = slice_of(r.at, reader_left(&r));
     *ret = a;
     return true;

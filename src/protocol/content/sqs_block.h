@@ -16,10 +16,10 @@
 
 #include "base/bytes.h"
 
-#define KEPT_TEXT   1
-#define KEPT_BINARY 2
+#define SQS_BLOCK_TEXT   1
+#define SQS_BLOCK_BINARY 2
 
-struct kept {
+struct sqs_block {
     const uint8_t *body_md5; /* NULL: not known */
     struct slice sender;
     struct slice dedup;
@@ -28,19 +28,20 @@ struct kept {
     struct slice attributes;
 };
 
-struct kept_attribute {
+struct sqs_block_attribute {
     struct slice name;
     struct slice type;
     struct slice value;
-    struct slice whole; /* all of it, as it is hashed */
+    struct slice encoded; /* all of it, as it is hashed */
     bool is_binary;
 };
 
 /* Appends the block; sizes are within those of the parameters. */
-void kept_put(const struct kept *kept, struct bytes *out);
+void sqs_block_put(const struct sqs_block *sqs_block, struct bytes *out);
 /* ST_INVALID: this is no such block. Borrowed from it. */
-enum status kept_read(struct slice block, struct kept *ret_kept) MUST_USE;
+enum status sqs_block_read(struct slice block,
+                           struct sqs_block *ret_sqs_block) MUST_USE;
 /* The next attribute; false at the end, or where it is damaged. */
-bool kept_next(struct slice *rest, struct kept_attribute *ret);
+bool sqs_block_next(struct slice *rest, struct sqs_block_attribute *ret);
 
 #endif

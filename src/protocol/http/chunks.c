@@ -89,10 +89,10 @@ next(struct http_chunks *c, uint8_t b)
     case DATA_LF:
         return b == '\n' ? SIZE : BAD;
     case LINE:
-        return b == '\r' ? END_LF : head_is_token_char(b) ? NAME : BAD;
+        return b == '\r' ? END_LF : header_is_token_char(b) ? NAME : BAD;
     case NAME:
         c->ignored++;
-        return b == ':' ? VALUE : head_is_token_char(b) ? NAME : BAD;
+        return b == ':' ? VALUE : header_is_token_char(b) ? NAME : BAD;
     case VALUE:
         return in_text(c, b, VALUE, LINE_LF);
     case LINE_LF:
@@ -108,17 +108,17 @@ next(struct http_chunks *c, uint8_t b)
 }
 
 enum status
-http_chunks_take(struct http_chunks *c,
-                 struct slice *data,
-                 size_t most,
-                 struct bytes *out)
+http_chunks_parse(struct http_chunks *c,
+                  struct slice *data,
+                  size_t max,
+                  struct bytes *out)
 {
     size_t begin = out->size;
     while (c->state != END && data->size > 0) {
         size_t size = 1;
         if (c->state == DATA) {
             size = data->size < c->left ? data->size : c->left;
-            if (size > most - (out->size - begin))
+            if (size > max - (out->size - begin))
                 return ST_RANGE;
             bytes_put(out, data->data, size);
             c->left -= (uint32_t)size;
@@ -129,7 +129,7 @@ http_chunks_take(struct http_chunks *c,
         *data = slice_of(data->data + size, data->size - size);
         if (c->state == BAD)
             return ST_INVALID;
-        if (c->ignored > LIMIT_HTTP_HEAD_BYTES)
+        if (c->ignored > LIMIT_HTTP_HEADER_BYTES)
             return ST_RANGE;
     }
     return c->state == END ? ST_OK : ST_AGAIN;

@@ -16,9 +16,9 @@ struct http_chunks {
 /* Takes the body's bytes from the start of *data, and appends what they stand for.
  * ST_OK: the body is whole, *data is what comes after it. ST_AGAIN: it goes on.
  * ST_RANGE: more than most bytes, or than anybody needs of the rest; ST_INVALID. */
-enum status http_chunks_take(struct http_chunks *c,
-                             struct slice *data,
-                             size_t most,
-                             struct bytes *out) MUST_USE;
+enum status http_chunks_parse(struct http_chunks *c,
+                              struct slice *data,
+                              size_t max,
+                              struct bytes *out) MUST_USE;
 
 #endif

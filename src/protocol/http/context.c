@@ -6,58 +6,61 @@
 #include <assert.h>
 
 void
-http_site_init(struct http_site *site,
-               const struct http_door *const *doors,
-               size_t door_count,
-               const char *cors_origin,
-               uint64_t random)
+http_context_init(struct http_context *context,
+                  const struct http_handler *const *handlers,
+                  size_t handler_count,
+                  const char *cors_origin,
+                  uint64_t random)
 {
-    assert(door_count > 0 && door_count <= HTTP_DOORS);
-    *site = (struct http_site){
-        .door_count = door_count, .cors_origin = cors_origin, .random = random};
-    site->max_body_bytes = doors[0]->max_body_bytes != 0 ? doors[0]->max_body_bytes
-                                                         : LIMIT_HTTP_BODY_BYTES;
-    for (size_t i = 0; i < door_count; i++) {
-        site->doors[i] = doors[i];
-        site->tools[i] = doors[i]->tools_new == NULL ? NULL : doors[i]->tools_new();
+    assert(handler_count > 0 && handler_count <= HTTP_HANDLERS);
+    *context = (struct http_context){
+        .handler_count = handler_count, .cors_origin = cors_origin, .random = random};
+    context->max_body_bytes = handlers[0]->max_body_bytes != 0
+                                  ? handlers[0]->max_body_bytes
+                                  : LIMIT_HTTP_BODY_BYTES;
+    for (size_t i = 0; i < handler_count; i++) {
+        context->handlers[i] = handlers[i];
+        context->state[i] =
+            handlers[i]->state_new == NULL ? NULL : handlers[i]->state_new();
     }
 }
 
 void
-http_site_fini(struct http_site *site)
+http_context_fini(struct http_context *context)
 {
-    for (size_t i = 0; i < site->door_count; i++)
-        if (site->doors[i]->tools_free != NULL)
-            site->doors[i]->tools_free(site->tools[i]);
-    bytes_fini(&site->date);
+    for (size_t i = 0; i < context->handler_count; i++)
+        if (context->handlers[i]->state_free != NULL)
+            context->handlers[i]->state_free(context->state[i]);
+    bytes_fini(&context->date);
 }
 
 struct slice
-http_site_date(struct http_site *site, uint64_t wall_ms)
+http_context_date(struct http_context *context, uint64_t wall_ms)
 {
-    if (site->date.size == 0 || site->date_secs != wall_ms / 1000) {
-        bytes_clear(&site->date);
-        http_date_format(wall_ms, &site->date);
-        site->date_secs = wall_ms / 1000;
+    if (context->date.size == 0 || context->date_secs != wall_ms / 1000) {
+        bytes_clear(&context->date);
+        http_date_format(wall_ms, &context->date);
+        context->date_secs = wall_ms / 1000;
     }
-    return slice_of(site->date.data, site->date.size);
+    return slice_of(context->date.data, context->date.size);
 }
 
 /* SplitMix64. */
 uint64_t
-http_site_random(struct http_site *site)
+http_context_random(struct http_context *context)
 {
-    uint64_t z = (site->random += 0x9e3779b97f4a7c15u);
+    uint64_t z = (context->random += 0x9e3779b97f4a7c15u);
     z = (z ^ (z >> 30)) * 0xbf58476d1ce4e5b9u;
     z = (z ^ (z >> 27)) * 0x94d049bb133111ebu;
     return z ^ (z >> 31);
 }
 
 size_t
-http_site_find(const struct http_site *site, const struct http_request *request)
+http_context_find(const struct http_context *context,
+                  const struct http_request *request)
 {
-    for (size_t i = 0; i < site->door_count; i++)
-        if (site->doors[i]->is_for(request))
+    for (size_t i = 0; i < context->handler_count; i++)
+        if (context->handlers[i]->is_for(request))
             return i;
-    return HTTP_DOORS;
+    return HTTP_HANDLERS;
 }

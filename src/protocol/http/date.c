@@ -9,7 +9,7 @@
 #define DAY_SECS     86400
 #define ERA_DAYS     146097
 #define DAYS_TO_1970 719468 /* from 1 March of the year 0 */
-#define LEAST_YEAR   1970
+#define MIN_YEAR     1970
 
 static const char weekdays[] = "SunMonTueWedThuFriSat";
 static const char months[] = "JanFebMarAprMayJunJulAugSepOctNovDec";
@@ -102,8 +102,8 @@ month_at(struct slice text, size_t at)
 static enum status
 check(struct date d, uint64_t *ret_unix_ms)
 {
-    if (d.year < LEAST_YEAR || d.month < 1 || d.month > 12 || d.day < 1 ||
-        d.hour > 23 || d.minute > 59 || d.second > 60)
+    if (d.year < MIN_YEAR || d.month < 1 || d.month > 12 || d.day < 1 || d.hour > 23 ||
+        d.minute > 59 || d.second > 60)
         return ST_INVALID;
     if (d.second == 60) /* a leap second: the one before, here */
         d.second = 59;
@@ -131,7 +131,7 @@ http_date_parse(struct slice text, uint64_t *ret_unix_ms)
 }
 
 enum status
-http_stamp_parse(struct slice text, uint64_t *ret_unix_ms)
+http_timestamp_parse(struct slice text, uint64_t *ret_unix_ms)
 {
     if (!has_form(text, "00000000T000000Z"))
         return ST_INVALID;

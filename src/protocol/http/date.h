@@ -10,6 +10,6 @@ void http_date_format(uint64_t unix_ms, struct bytes *out);
 /* That form alone; the day of the week is not compared. */
 enum status http_date_parse(struct slice text, uint64_t *ret_unix_ms) MUST_USE;
 /* "19941106T084937Z" */
-enum status http_stamp_parse(struct slice text, uint64_t *ret_unix_ms) MUST_USE;
+enum status http_timestamp_parse(struct slice text, uint64_t *ret_unix_ms) MUST_USE;
 
 #endif

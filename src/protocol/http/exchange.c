@@ -10,7 +10,7 @@ http_header(const struct http_request *r, const char *name)
 {
     struct slice found = {NULL, 0};
     for (size_t i = 0; i < r->header_count; i++) {
-        if (!head_is_same_word(r->headers[i].name, name))
+        if (!header_token_equal(r->headers[i].name, name))
             continue;
         if (found.data != NULL)
             return slice_of(NULL, 0);

@@ -51,37 +51,38 @@ struct http_exchange {
     uint64_t now_ms; /* wall clock, since 1970: for signatures that are too old */
     uint64_t conn;
     uint64_t random; /* another one for each exchange: for request ids */
-    void *tools;     /* of the door on this thread: tools_new() */
+    void *state;     /* of the door on this thread: tools_new() */
     struct http_response response;
     /* What the door wants to know again in answer(): any bytes, its own. */
-    struct bytes notes;
-    /* See http_door.step(): */
-    bool rests;
-    uint32_t rest_ms;
+    struct bytes saved_state;
+    /* See http_handler.step(): */
+    bool is_delayed;
+    uint32_t delay_ms;
     bool is_chunked; /* also if the response is whole at once */
     bool closes;     /* the connection, after this response */
 };
 
-struct http_door {
+struct http_handler {
     const char *name;
     size_t
         max_body_bytes; /* 0: LIMIT_HTTP_BODY_BYTES; the first door's counts for its site */
     /* What a door keeps on each network thread from one exchange to the next: hash
      * contexts, remembered keys, room to work in. NULL: nothing. */
-    void *(*tools_new)(void);
-    void (*tools_free)(void *tools);
+    void *(*state_new)(void);
+    void (*state_free)(void *state);
     bool (*is_for)(const struct http_request *r);
     /* The call to make, or NULL: the response is there already. */
-    struct call *(*ask)(struct http_exchange *x);
+    struct api_request *(*build_request)(struct http_exchange *x);
     /* Makes the response of a call that came back. It may take the call's bodies apart,
      * and need not free it. */
-    void (*answer)(struct http_exchange *x, struct call *call);
+    void (*build_response)(struct http_exchange *x, struct api_request *api_request);
     /* Instead of these two, for a door whose responses may come in pieces; it gets HEAD and
      * OPTIONS too. First it is called with the request and NULL. The inquiry that it returns
-     * goes to the core or, with x->rests, lies for rest_ms and until the client has taken its
+     * goes to the core or, with x->rests, lies for delay_ms and until the client has taken its
      * output; then the next step takes it. NULL ends the exchange. The response begins with
      * the first step that sets a status, and each step's body is a chunk of it. */
-    struct inquiry *(*step)(struct http_exchange *x, struct inquiry *inquiry);
+    struct admin_request *(*step)(struct http_exchange *x,
+                                  struct admin_request *admin_request);
     /* The server has refused the request, with the status that the response has: makes
      * an error of this protocol of it, and may choose another status. 503: the core
      * could not answer; request is NULL then. No such function: the server's own words.
@@ -89,8 +90,8 @@ struct http_door {
     void (*refuse)(struct http_exchange *x);
 };
 
-extern const struct http_door http_door_sqs;
-extern const struct http_door http_door_smq;
+extern const struct http_handler http_handler_sqs;
+extern const struct http_handler http_handler_smq;
 
 /* "%2F" and so on; form: a + is a blank. ST_INVALID: a % without two digits. */
 enum status http_decode(struct slice text, bool is_form, struct bytes *out) MUST_USE;

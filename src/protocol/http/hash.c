@@ -38,11 +38,11 @@ digest(struct hasher *h,
        struct slice second,
        uint8_t *out)
 {
-    bool is_good = EVP_DigestInit_ex(h->context, md, NULL) == 1 &&
-                   EVP_DigestUpdate(h->context, first.data, first.size) == 1 &&
-                   EVP_DigestUpdate(h->context, second.data, second.size) == 1 &&
-                   EVP_DigestFinal_ex(h->context, out, NULL) == 1;
-    assert(is_good); /* the context has served before, and nothing can be missing */
+    bool is_valid = EVP_DigestInit_ex(h->context, md, NULL) == 1 &&
+                    EVP_DigestUpdate(h->context, first.data, first.size) == 1 &&
+                    EVP_DigestUpdate(h->context, second.data, second.size) == 1 &&
+                    EVP_DigestFinal_ex(h->context, out, NULL) == 1;
+    assert(is_valid); /* the context has served before, and nothing can be missing */
 }
 
 void

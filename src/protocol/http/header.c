@@ -10,7 +10,7 @@
 #define HOST_NAME_BYTES 255
 
 bool
-head_is_token_char(uint8_t c)
+header_is_token_char(uint8_t c)
 {
     if ((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9'))
         return true;
@@ -18,7 +18,7 @@ head_is_token_char(uint8_t c)
 }
 
 bool
-head_is_same_word(struct slice word, const char *lower_case)
+header_token_equal(struct slice word, const char *lower_case)
 {
     for (size_t i = 0; i < word.size; i++) { /* mostly the first one differs */
         uint8_t c = word.data[i];
@@ -37,7 +37,7 @@ is_blank(uint8_t c)
 }
 
 struct slice
-head_trim(struct slice s)
+header_trim(struct slice s)
 {
     while (s.size > 0 && is_blank(s.data[0]))
         s = slice_of(s.data + 1, s.size - 1);
@@ -47,7 +47,7 @@ head_trim(struct slice s)
 }
 
 struct slice
-head_next_line(struct slice *text)
+header_next_line(struct slice *text)
 {
     const uint8_t *end = memchr(text->data, '\n', text->size);
     struct slice line = slice_of(text->data, (size_t)(end - text->data) - 1);
@@ -72,15 +72,15 @@ is_field_value(struct slice s)
 }
 
 bool
-head_split_line(struct slice line, struct slice *ret_name, struct slice *ret_value)
+header_split_line(struct slice line, struct slice *ret_name, struct slice *ret_value)
 {
     size_t size = 0;
-    while (size < line.size && head_is_token_char(line.data[size]))
+    while (size < line.size && header_is_token_char(line.data[size]))
         size++;
     if (size == 0 || size == line.size || line.data[size] != ':')
         return false; /* a folded line begins with a blank, which is no name */
     struct slice value =
-        head_trim(slice_of(line.data + size + 1, line.size - size - 1));
+        header_trim(slice_of(line.data + size + 1, line.size - size - 1));
     if (!is_field_value(value))
         return false;
     *ret_name = slice_of(line.data, size);
@@ -89,12 +89,12 @@ head_split_line(struct slice line, struct slice *ret_name, struct slice *ret_val
 }
 
 bool
-head_list_has(struct slice list, const char *word)
+header_list_has(struct slice list, const char *word)
 {
     while (list.size > 0) {
         const uint8_t *comma = memchr(list.data, ',', list.size);
         size_t size = comma == NULL ? list.size : (size_t)(comma - list.data);
-        if (head_is_same_word(head_trim(slice_of(list.data, size)), word))
+        if (header_token_equal(header_trim(slice_of(list.data, size)), word))
             return true;
         size_t step = comma == NULL ? size : size + 1;
         list = slice_of(list.data + step, list.size - step);
@@ -120,7 +120,7 @@ is_port(struct slice s)
 }
 
 bool
-head_split_host(struct slice value, struct slice *ret_name)
+header_split_host(struct slice value, struct slice *ret_name)
 {
     size_t size = 0;
     if (value.size > 0 && value.data[0] == '[') {
@@ -146,10 +146,10 @@ head_split_host(struct slice value, struct slice *ret_name)
 }
 
 bool
-head_is_hopeless(struct slice data)
+header_is_invalid(struct slice data)
 {
     size_t method = 0;
-    while (method < data.size && head_is_token_char(data.data[method]))
+    while (method < data.size && header_is_token_char(data.data[method]))
         method++;
     if (method > METHOD_MAX ||
         (method < data.size && (method == 0 || data.data[method] != ' ')))

@@ -8,22 +8,22 @@
 #include "base/bytes.h"
 
 /* A token's characters (RFC 9110 section 5.6.2). */
-bool head_is_token_char(uint8_t c);
+bool header_is_token_char(uint8_t c);
 /* ASCII letters of any case are the same. */
-bool head_is_same_word(struct slice word, const char *lower_case);
+bool header_token_equal(struct slice word, const char *lower_case);
 /* Without the blanks around it. */
-struct slice head_trim(struct slice s);
+struct slice header_trim(struct slice s);
 /* Takes the next line, without its CR LF; text ends with one, and is not hopeless. */
-struct slice head_next_line(struct slice *text);
+struct slice header_next_line(struct slice *text);
 /* "Name: value" of a line; false: it is none. */
 bool
-head_split_line(struct slice line, struct slice *ret_name, struct slice *ret_value);
+header_split_line(struct slice line, struct slice *ret_name, struct slice *ret_value);
 /* Is word (in lower case) one of the items of a comma-separated list? */
-bool head_list_has(struct slice list, const char *word);
+bool header_list_has(struct slice list, const char *word);
 /* Host's value = name [ ":" port ] or "[" IPv6 "]" [ ":" port ]; the name goes out. */
-bool head_split_host(struct slice value, struct slice *ret_name);
+bool header_split_host(struct slice value, struct slice *ret_name);
 /* Can data not be the begin of any HTTP request? A method, then a blank; no NUL, and LF
  * only after CR. */
-bool head_is_hopeless(struct slice data);
+bool header_is_invalid(struct slice data);
 
 #endif

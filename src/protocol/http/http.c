@@ -8,58 +8,58 @@
 #include "base/mem.h"
 #include "protocol/http/server.h"
 
-struct tools {
+struct http_thread_context {
     struct http_options options;
-    struct http_site site;
-    struct mail_chain parcels; /* for options.put_cb */
+    struct http_context context;
+    struct mail_list rpcs; /* for options.put_cb */
 };
 
 static void *
 thread_new(const void *options)
 {
-    struct tools *t = mem_try_calloc(1, sizeof(*t));
+    struct http_thread_context *t = mem_try_calloc(1, sizeof(*t));
     if (t == NULL)
         return NULL;
     t->options = *(const struct http_options *)options;
-    http_site_init(&t->site, t->options.doors, t->options.door_count,
-                   t->options.cors_origin, t->options.random_cb(t->options.context));
+    http_context_init(&t->context, t->options.handlers, t->options.handler_count,
+                      t->options.cors_origin, t->options.random_cb(t->options.context));
     return t;
 }
 
 static void
-thread_free(void *tools)
+thread_free(void *state)
 {
-    struct tools *t = tools;
+    struct http_thread_context *t = state;
     if (t == NULL)
         return;
-    http_site_fini(&t->site);
+    http_context_fini(&t->context);
     mem_free(t);
 }
 
-static struct mail_chain *
+static struct mail_list *
 to_core(struct stream *s)
 {
-    struct tools *t = s->tools;
-    return t->options.put_cb != NULL ? &t->parcels : &s->turn->to_core;
+    struct http_thread_context *t = s->thread_context;
+    return t->options.put_cb != NULL ? &t->rpcs : &s->tick->to_core;
 }
 
 static void
-put_parcels(struct tools *t)
+put_rpcs(struct http_thread_context *t)
 {
-    if (t->parcels.first != NULL)
-        t->options.put_cb(t->options.put_context, &t->parcels);
+    if (t->rpcs.first != NULL)
+        t->options.put_cb(t->options.put_context, &t->rpcs);
 }
 
 static struct http_io
 begin(struct stream *s, struct access_keys **ret_keys)
 {
-    const struct tools *t = s->tools;
+    const struct http_thread_context *t = s->thread_context;
     *ret_keys = t->options.keys_cb(t->options.context);
     return (struct http_io){
-        .now_ms = s->turn->now_ms,
+        .now_ms = s->tick->now_ms,
         .wall_ms = t->options.wall_ms_cb(t->options.context),
         .keys = *ret_keys,
-        .unsent = stream_may_ask(s) ? 0 : SIZE_MAX / 2,
+        .unsent = stream_may_request(s) ? 0 : SIZE_MAX / 2,
         .out = output_begin(&s->out),
         .to_core = to_core(s),
     };
@@ -69,14 +69,14 @@ static void
 tell_memory(struct stream *s)
 {
     struct http_memory memory = http_conn_memory(s->state);
-    s->unanswered_bytes = memory.asked_bytes;
-    s->is_busy = memory.asked_bytes > 0;
+    s->pending_bytes = memory.pending_bytes;
+    s->is_busy = memory.pending_bytes > 0;
     s->partial.held_bytes = memory.held_bytes;
-    s->partial.most_bytes = memory.most_bytes;
-    if (memory.most_bytes == 0)
+    s->partial.max_bytes = memory.max_bytes;
+    if (memory.max_bytes == 0)
         s->partial.since_ms = 0;
     else if (s->partial.since_ms == 0)
-        s->partial.since_ms = s->turn->now_ms;
+        s->partial.since_ms = s->tick->now_ms;
 }
 
 /* has_rest: something was left. */
@@ -86,23 +86,23 @@ finish(struct stream *s, struct access_keys *keys, bool has_rest)
     const struct http_conn *c = s->state;
     bool is_waiting = http_conn_is_waiting(c);
     access_keys_put(keys);
-    put_parcels(s->tools);
+    put_rpcs(s->thread_context);
     /* Only who signed well can make the core do something. */
-    s->is_known = http_conn_has_called(c);
-    s->wants_room = http_conn_wants_room(c);
-    s->unanswered_requests = !is_waiting ? 0 : has_rest ? LIMIT_UNANSWERED_REQUESTS : 1;
+    s->is_authenticated = http_conn_has_requested(c);
+    s->wants_output_space = http_conn_wants_output_space(c);
+    s->pending_requests = !is_waiting ? 0 : has_rest ? LIMIT_PENDING_REQUESTS : 1;
     tell_memory(s);
     s->due_ms = http_conn_deadline(c);
     if (http_conn_is_over(c) && s->ending == ENDING_NONE)
-        s->ending = ENDING_ANSWERED;
+        s->ending = ENDING_CLOSE_HANDSHAKE;
 }
 
 static void *
 open_state(struct stream *s)
 {
-    struct tools *t = s->tools;
+    struct http_thread_context *t = s->thread_context;
     struct http_conn *c =
-        http_conn_new(&t->site, s->number, t->options.has_tls, s->turn->now_ms);
+        http_conn_new(&t->context, s->number, t->options.has_tls, s->tick->now_ms);
     if (c != NULL)
         s->due_ms = http_conn_deadline(c);
     return c;
@@ -111,9 +111,9 @@ open_state(struct stream *s)
 static void
 close_state(struct stream *s)
 {
-    struct http_io io = {.now_ms = s->turn->now_ms, .to_core = to_core(s)};
+    struct http_io io = {.now_ms = s->tick->now_ms, .to_core = to_core(s)};
     http_conn_close(s->state, &io);
-    put_parcels(s->tools);
+    put_rpcs(s->thread_context);
 }
 
 /* Estimates the size of a large reply in bytes, or returns 0 for any other reply.
@@ -121,45 +121,48 @@ close_state(struct stream *s)
  * A receive reserves nothing, because thousands of long polls may wait at once. Its reply
  * only refers to the bodies, until the connection converts them to output. */
 static size_t
-large_reply_bytes(const struct parcel *parcel)
+large_reply_bytes(const struct rpc_msg *rpc)
 {
-    if (parcel->kind != PARCEL_CALL)
+    if (rpc->kind != RPC_API_REQUEST)
         return 0;
-    const struct call *call = CONTAINER_OF(parcel, const struct call, parcel);
-    if (call->verb == CALL_QUEUE_LIST || call->verb == CALL_QUEUE_SOURCES)
-        return sizeof(*call) + (size_t)call->count * (1 + CALL_NAME_BYTES);
-    return call->verb == CALL_PEEK ? LIMIT_RECEIVE_BYTES : 0;
+    const struct api_request *api_request =
+        CONTAINER_OF(rpc, const struct api_request, rpc);
+    if (api_request->operation == API_QUEUE_LIST ||
+        api_request->operation == API_QUEUE_SOURCES)
+        return sizeof(*api_request) + (size_t)api_request->count * (1 + API_NAME_BYTES);
+    return api_request->operation == API_PEEK ? LIMIT_RECEIVE_BYTES : 0;
 }
 
 static size_t
 take(struct stream *s, uint8_t *data, size_t size)
 {
     struct access_keys *keys;
-    struct mail_chain asked = {NULL, NULL};
+    struct mail_list pending = {NULL, NULL};
     struct http_io io = begin(s, &keys);
-    io.to_core = &asked;
-    size_t used = http_conn_take(s->state, slice_of(data, size), &io);
-    if (asked.first != NULL) {
-        assert(asked.first == asked.last); /* The connection now waits for the reply. */
-        struct parcel *request = CONTAINER_OF(asked.first, struct parcel, mail);
+    io.to_core = &pending;
+    size_t used = http_conn_parse(s->state, slice_of(data, size), &io);
+    if (pending.first != NULL) {
+        assert(pending.first ==
+               pending.last); /* The connection now waits for the reply. */
+        struct rpc_msg *request = CONTAINER_OF(pending.first, struct rpc_msg, mail);
         size_t reply_bytes = large_reply_bytes(request);
         if (reply_bytes > 0)
             stream_ask_large(s, request, reply_bytes);
         else
-            mail_chain_add(to_core(s), &request->mail);
+            mail_list_add(to_core(s), &request->mail);
     }
     finish(s, keys, used < size);
     return used;
 }
 
 static void
-give(struct stream *s, struct parcel *parcel)
+give(struct stream *s, struct rpc_msg *rpc)
 {
     struct access_keys *keys;
     struct http_io io = begin(s, &keys);
-    if (parcel->kind == PARCEL_CALL)
+    if (rpc->kind == RPC_API_REQUEST)
         s->large_reply_bytes = 0;
-    http_conn_deliver(s->state, parcel, &io);
+    http_conn_deliver(s->state, rpc, &io);
     finish(s, keys, false);
 }
 
@@ -173,27 +176,27 @@ end_with(struct stream *s, unsigned status)
 }
 
 static void
-turn(struct stream *s)
+tick(struct stream *s)
 {
     struct access_keys *keys;
     struct http_io io = begin(s, &keys);
-    http_conn_turn(s->state, output_unsent_bytes(&s->out) <= LIMIT_HTTP_UNSENT_BYTES,
+    http_conn_tick(s->state, output_unsent_bytes(&s->out) <= LIMIT_HTTP_UNSENT_BYTES,
                    &io);
     finish(s, keys, false);
 }
 
 static void
-end(struct stream *s, enum farewell why)
+end(struct stream *s, enum close_reason reason)
 {
-    switch (why) {
-    case FAREWELL_STOPPING:
-    case FAREWELL_NO_ROOM:
+    switch (reason) {
+    case CLOSE_REASON_STOPPING:
+    case CLOSE_REASON_NO_MEMORY:
         end_with(s, 503);
         break;
-    case FAREWELL_TOO_SLOW:
+    case CLOSE_REASON_TOO_SLOW:
         end_with(s, 408);
         break;
-    case FAREWELL_NO_TLS:
+    case CLOSE_REASON_NO_TLS:
         bytes_put_text(output_begin(&s->out),
                        "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\n"
                        "Connection: close\r\nContent-Length: 26\r\n\r\n"
@@ -211,9 +214,9 @@ http_protocol(void)
         .thread_free = thread_free,
         .open = open_state,
         .close = close_state,
-        .take = take,
-        .give = give,
-        .turn = turn,
+        .parse = take,
+        .deliver = give,
+        .tick = tick,
         .end = end,
     };
     return &protocol;

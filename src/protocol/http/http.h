@@ -7,8 +7,8 @@
 #include "protocol/protocol.h"
 
 struct http_options {
-    const struct http_door *const *doors; /* see http_site_init() */
-    size_t door_count;
+    const struct http_handler *const *handlers; /* see http_context_init() */
+    size_t handler_count;
     const char *cors_origin; /* NULL: off */
     bool has_tls;
     /* The program's, called on all network threads: */
@@ -17,7 +17,7 @@ struct http_options {
     struct access_keys *(*keys_cb)(void *context); /* a reference to the newest set */
     void *context;
     /* Takes what is for the core. NULL: that goes to the broker. */
-    void (*put_cb)(void *put_context, struct mail_chain *parcels);
+    void (*put_cb)(void *put_context, struct mail_list *rpcs);
     void *put_context;
 };
 

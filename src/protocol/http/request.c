@@ -75,7 +75,7 @@ read_version(struct slice text, struct http_framing *framing)
         return 400;
     if (text.data[5] != '1')
         return 505;
-    framing->is_old = text.data[7] == '0';
+    framing->is_http_1_0 = text.data[7] == '0';
     return 0;
 }
 
@@ -108,20 +108,20 @@ static void
 use_header(struct seen *s, struct http_header h, struct http_framing *framing)
 {
     struct slice host;
-    if (head_is_same_word(h.name, "host")) {
+    if (header_token_equal(h.name, "host")) {
         s->hosts++;
-        s->is_bad = s->is_bad || !head_split_host(h.value, &host);
-    } else if (head_is_same_word(h.name, "content-length")) {
+        s->is_bad = s->is_bad || !header_split_host(h.value, &host);
+    } else if (header_token_equal(h.name, "content-length")) {
         s->lengths++;
         s->is_bad = s->is_bad || !read_length(h.value, &framing->length);
-    } else if (head_is_same_word(h.name, "transfer-encoding")) {
+    } else if (header_token_equal(h.name, "transfer-encoding")) {
         s->codings++;
-        s->is_chunked = head_is_same_word(h.value, "chunked");
-    } else if (head_is_same_word(h.name, "connection")) {
-        s->has_close = s->has_close || head_list_has(h.value, "close");
-        s->has_keep_alive = s->has_keep_alive || head_list_has(h.value, "keep-alive");
-    } else if (head_is_same_word(h.name, "expect")) {
-        framing->expects_continue = head_is_same_word(h.value, "100-continue");
+        s->is_chunked = header_token_equal(h.value, "chunked");
+    } else if (header_token_equal(h.name, "connection")) {
+        s->has_close = s->has_close || header_list_has(h.value, "close");
+        s->has_keep_alive = s->has_keep_alive || header_list_has(h.value, "keep-alive");
+    } else if (header_token_equal(h.name, "expect")) {
+        framing->expects_continue = header_token_equal(h.value, "100-continue");
         s->has_other_expect = s->has_other_expect || !framing->expects_continue;
     }
 }
@@ -147,11 +147,12 @@ has_body(const struct http_request *r)
 static unsigned
 decide(const struct http_request *r, const struct seen *s, struct http_framing *framing)
 {
-    if (s->is_bad || s->hosts > 1 || (s->hosts == 0 && !framing->is_old) ||
-        s->lengths + s->codings > 1 || (s->codings > 0 && framing->is_old))
+    if (s->is_bad || s->hosts > 1 || (s->hosts == 0 && !framing->is_http_1_0) ||
+        s->lengths + s->codings > 1 || (s->codings > 0 && framing->is_http_1_0))
         return 400;
     framing->is_chunked = s->is_chunked;
-    framing->keeps_alive = !s->has_close && (!framing->is_old || s->has_keep_alive);
+    framing->keeps_alive =
+        !s->has_close && (!framing->is_http_1_0 || s->has_keep_alive);
     if (s->codings > 0 && !s->is_chunked)
         return 501;
     if (!is_method(r->method))
@@ -159,11 +160,11 @@ decide(const struct http_request *r, const struct seen *s, struct http_framing *
     if (s->has_other_expect)
         return 417;
     /* An old client's body could go on until it hangs up. */
-    return framing->is_old && s->lengths == 0 && has_body(r) ? 411 : 0;
+    return framing->is_http_1_0 && s->lengths == 0 && has_body(r) ? 411 : 0;
 }
 
 unsigned
-http_request_read(struct slice head,
+http_request_read(struct slice header,
                   struct http_request *ret_request,
                   struct http_framing *ret_framing)
 {
@@ -173,12 +174,12 @@ http_request_read(struct slice head,
     r->header_count = 0;
     r->body = slice_of(NULL, 0);
     r->is_tls = false;
-    unsigned status = read_first_line(head_next_line(&head), r, ret_framing);
-    while (status == 0 && head.size > 0) {
+    unsigned status = read_first_line(header_next_line(&header), r, ret_framing);
+    while (status == 0 && header.size > 0) {
         if (r->header_count == LIMIT_HTTP_HEADERS)
             return 431;
         struct http_header *h = &r->headers[r->header_count];
-        if (!head_split_line(head_next_line(&head), &h->name, &h->value))
+        if (!header_split_line(header_next_line(&header), &h->name, &h->value))
             return 400;
         r->header_count++;
         use_header(&seen, *h, ret_framing);

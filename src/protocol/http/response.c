@@ -48,7 +48,7 @@ put_cors(const char *origin, struct bytes *out)
 
 void
 http_response_write(const struct http_response *r,
-                    const struct http_manner *manner,
+                    const struct http_response_style *manner,
                     struct bytes *out)
 {
     bytes_put_text(out, "HTTP/1.1 ");
@@ -63,11 +63,11 @@ http_response_write(const struct http_response *r,
         put_cors(manner->cors_origin, out);
     if (!manner->keeps_alive)
         bytes_put_text(out, "Connection: close\r\n");
-    else if (manner->is_old)
+    else if (manner->is_http_1_0)
         bytes_put_text(out, "Connection: keep-alive\r\n");
     if (manner->is_open) {
-        bytes_put_text(out,
-                       manner->is_old ? "\r\n" : "Transfer-Encoding: chunked\r\n\r\n");
+        bytes_put_text(out, manner->is_http_1_0 ? "\r\n"
+                                                : "Transfer-Encoding: chunked\r\n\r\n");
         return;
     }
     if (r->status != 204) { /* which has no body, and may not speak of one */
@@ -76,22 +76,22 @@ http_response_write(const struct http_response *r,
         bytes_put_text(out, "\r\n");
     }
     bytes_put_text(out, "\r\n");
-    if (!manner->is_head && r->status != 204)
+    if (!manner->is_header && r->status != 204)
         bytes_put(out, r->body.data, r->body.size);
 }
 
 void
-http_response_write_piece(struct slice piece,
+http_response_write_chunk(struct slice chunk,
                           bool is_last,
-                          bool is_old,
+                          bool is_http_1_0,
                           struct bytes *out)
 {
-    if (piece.size > 0 && !is_old)
-        bytes_printf(out, "%zx\r\n", piece.size);
-    bytes_put_slice(out, piece);
-    if (piece.size > 0 && !is_old)
+    if (chunk.size > 0 && !is_http_1_0)
+        bytes_printf(out, "%zx\r\n", chunk.size);
+    bytes_put_slice(out, chunk);
+    if (chunk.size > 0 && !is_http_1_0)
         bytes_put_text(out, "\r\n");
-    if (is_last && !is_old)
+    if (is_last && !is_http_1_0)
         bytes_put_text(out, "0\r\n\r\n");
 }
 

@@ -4,22 +4,22 @@
 
 #include "protocol/http/exchange.h"
 
-struct http_manner {
-    bool is_old; /* to HTTP/1.0: keeping alive has to be said */
+struct http_response_style {
+    bool is_http_1_0; /* to HTTP/1.0: keeping alive has to be said */
     bool keeps_alive;
-    bool is_head; /* the body stays here */
-    bool is_open; /* the head alone: http_response_write_piece() has the body */
+    bool is_header; /* the body stays here */
+    bool is_open;   /* the head alone: http_response_write_chunk() has the body */
     const char *cors_origin; /* NULL: none */
     struct slice date;       /* as in http_date_format() */
 };
 
 void http_response_write(const struct http_response *r,
-                         const struct http_manner *manner,
+                         const struct http_response_style *manner,
                          struct bytes *out);
 /* A chunk; HTTP/1.0 has none, and sees the end when the connection closes. */
-void http_response_write_piece(struct slice piece,
+void http_response_write_chunk(struct slice chunk,
                                bool is_last,
-                               bool is_old,
+                               bool is_http_1_0,
                                struct bytes *out);
 /* The phrase is the body: of errors that no door tells. */
 void http_response_plain(struct http_response *r, unsigned status);

@@ -21,49 +21,52 @@
 #include <assert.h>
 #include <string.h>
 
-#define NOTES_KEPT_BYTES    256
-#define STRANGER_UNIT_BYTES 1024 /* of a response count as one more request */
-#define NO_DOOR             HTTP_DOORS
+#define NOTES_STORED_BYTES 256
+#define PREAUTH_UNIT_BYTES 1024 /* of a response count as one more request */
+#define NO_HANDLER         HTTP_HANDLERS
 
 enum conn_state {
-    CONN_HEAD,
+    CONN_HEADER,
     CONN_BODY,
     CONN_WAITS, /* a call is with the core */
-    CONN_RESTS, /* an inquiry lies here: http_door.step() */
+    CONN_RESTS, /* an inquiry lies here: http_handler.step() */
     CONN_OVER,
 };
 
 struct http_conn {
     struct signal closed; /* first: the core gets the connection itself when it ends */
-    struct http_site *site;
-    size_t door; /* of the exchange, by its place in the site; NO_DOOR */
+    struct http_context *context;
+    size_t handler; /* of the exchange, by its place in the site; NO_HANDLER */
     enum conn_state state;
     bool is_tls;
     bool has_begun; /* the first byte of a request is there */
     bool has_called;
     bool has_left_call; /* the core may still have something of it */
     bool is_open;       /* a response in pieces has begun */
-    uint32_t rest_ms;   /* LIMIT_STREAM_STUCK_MS: only until its output is taken */
-    struct inquiry *resting;
+    uint32_t delay_ms;  /* LIMIT_STREAM_STUCK_MS: only until its output is taken */
+    struct admin_request *resting;
     struct http_framing framing;
     struct http_chunks chunks;
-    size_t head_size;           /* in partial */
-    size_t asked_bytes;         /* of the call that is with the core, if it is long */
-    unsigned stranger_requests; /* that were answered before the first call */
-    uint64_t begun_ms;          /* the request, or the state */
-    struct bytes partial;       /* the head, and the body so far */
+    size_t header_size;        /* in partial */
+    size_t pending_bytes;      /* of the call that is with the core, if it is long */
+    unsigned preauth_requests; /* that were answered before the first call */
+    uint64_t begun_ms;         /* the request, or the state */
+    struct bytes partial;      /* the head, and the body so far */
     struct bytes notes;
 };
 
 struct http_conn *
-http_conn_new(struct http_site *site, uint64_t number, bool is_tls, uint64_t now_ms)
+http_conn_new(struct http_context *context,
+              uint64_t number,
+              bool is_tls,
+              uint64_t now_ms)
 {
     struct http_conn *c = mem_try_calloc(1, sizeof *c);
     if (c == NULL)
         return NULL;
-    c->closed.parcel = (struct parcel){.kind = PARCEL_CLOSED, .conn = number};
-    c->site = site;
-    c->door = NO_DOOR;
+    c->closed.rpc = (struct rpc_msg){.kind = RPC_CLOSED, .conn = number};
+    c->context = context;
+    c->handler = NO_HANDLER;
     c->is_tls = is_tls;
     c->begun_ms = now_ms;
     return c;
@@ -74,8 +77,8 @@ set_state(struct http_conn *c, enum conn_state state, const struct http_io *io)
 {
     if (state != CONN_BODY) {
         bytes_fini(&c->partial);
-        c->site->asked_bytes -= c->asked_bytes;
-        c->asked_bytes = 0;
+        c->context->pending_bytes -= c->pending_bytes;
+        c->pending_bytes = 0;
         c->begun_ms = io->now_ms;
         c->has_begun = false;
     }
@@ -89,15 +92,15 @@ static struct http_exchange
 exchange_of(struct http_conn *c, const struct http_request *request, struct http_io *io)
 {
     if (request != NULL)
-        c->door = http_site_find(c->site, request);
+        c->handler = http_context_find(c->context, request);
     struct http_exchange x = {
         .request = request,
         .keys = io->keys,
         .now_ms = io->wall_ms,
-        .conn = c->closed.parcel.conn,
-        .random = http_site_random(c->site),
-        .tools = c->door == NO_DOOR ? NULL : c->site->tools[c->door],
-        .notes = c->notes,
+        .conn = c->closed.rpc.conn,
+        .random = http_context_random(c->context),
+        .state = c->handler == NO_HANDLER ? NULL : c->context->state[c->handler],
+        .saved_state = c->notes,
     };
     c->notes = (struct bytes){0};
     return x;
@@ -109,30 +112,31 @@ static void
 finish(struct http_conn *c, struct http_exchange *x, struct http_io *io)
 {
     const struct http_request *request = x->request;
-    struct http_manner manner = {
-        .is_old = c->framing.is_old,
+    struct http_response_style manner = {
+        .is_http_1_0 = c->framing.is_http_1_0,
         .keeps_alive = c->framing.keeps_alive,
-        .is_head = request != NULL && slice_equal(request->method, slice_of("HEAD", 4)),
-        .cors_origin = c->site->cors_origin,
-        .date = http_site_date(c->site, io->wall_ms),
+        .is_header =
+            request != NULL && slice_equal(request->method, slice_of("HEAD", 4)),
+        .cors_origin = c->context->cors_origin,
+        .date = http_context_date(c->context, io->wall_ms),
     };
     bool is_last = c->resting == NULL;
     manner.is_open = c->is_open || x->is_chunked || !is_last;
-    if (manner.is_open && manner.is_old)
+    if (manner.is_open && manner.is_http_1_0)
         manner.keeps_alive = c->framing.keeps_alive = false;
     if (!c->is_open)
         http_response_write(&x->response, &manner, io->out);
     if (manner.is_open)
-        http_response_write_piece(
+        http_response_write_chunk(
             slice_of(x->response.body.data, x->response.body.size), is_last,
-            manner.is_old, io->out);
+            manner.is_http_1_0, io->out);
     c->is_open = !is_last;
     bytes_fini(&x->response.headers);
     bytes_fini(&x->response.body);
-    if (x->notes.capacity > NOTES_KEPT_BYTES)
-        bytes_fini(&x->notes);
-    bytes_clear(&x->notes);
-    c->notes = x->notes;
+    if (x->saved_state.capacity > NOTES_STORED_BYTES)
+        bytes_fini(&x->saved_state);
+    bytes_clear(&x->saved_state);
+    c->notes = x->saved_state;
 }
 
 /* request: NULL when it means nothing, or is gone. The connection ends. */
@@ -144,35 +148,35 @@ refuse(struct http_conn *c,
 {
     struct http_exchange x = exchange_of(c, request, io);
     http_response_plain(&x.response, status);
-    if (c->door != NO_DOOR && c->site->doors[c->door]->refuse != NULL) {
+    if (c->handler != NO_HANDLER && c->context->handlers[c->handler]->refuse != NULL) {
         bytes_clear(&x.response.headers);
         bytes_clear(&x.response.body);
-        c->site->doors[c->door]->refuse(&x);
+        c->context->handlers[c->handler]->refuse(&x);
     }
     c->framing.keeps_alive = false;
     finish(c, &x, io);
-    c->door = NO_DOOR;
+    c->handler = NO_HANDLER;
     set_state(c, CONN_OVER, io);
 }
 
 static void
-answer_now(struct http_conn *c, struct http_exchange *x, struct http_io *io)
+reply_now(struct http_conn *c, struct http_exchange *x, struct http_io *io)
 {
-    c->stranger_requests += 1 + (unsigned)(x->response.body.size / STRANGER_UNIT_BYTES);
-    if (!c->has_called && c->stranger_requests >= LIMIT_HTTP_STRANGER_REQUESTS)
+    c->preauth_requests += 1 + (unsigned)(x->response.body.size / PREAUTH_UNIT_BYTES);
+    if (!c->has_called && c->preauth_requests >= LIMIT_HTTP_PREAUTH_REQUESTS)
         c->framing.keeps_alive = false;
     finish(c, x, io);
-    c->door = NO_DOOR;
-    set_state(c, c->framing.keeps_alive ? CONN_HEAD : CONN_OVER, io);
+    c->handler = NO_HANDLER;
+    set_state(c, c->framing.keeps_alive ? CONN_HEADER : CONN_OVER, io);
 }
 
 /* HEAD tells whether somebody is here; what GET would do, it must not. */
 static bool
-answer_by_server(const struct http_site *site, struct http_exchange *x)
+reply_by_server(const struct http_context *context, struct http_exchange *x)
 {
     const struct http_request *r = x->request;
     if (slice_equal(r->method, slice_of("OPTIONS", 7)))
-        http_response_options(&x->response, r, site->cors_origin != NULL);
+        http_response_options(&x->response, r, context->cors_origin != NULL);
     else if (slice_equal(r->method, slice_of("HEAD", 4)))
         http_response_plain(&x->response,
                             slice_equal(r->path, slice_of("/", 1)) ? 200 : 405);
@@ -184,48 +188,49 @@ answer_by_server(const struct http_site *site, struct http_exchange *x)
 /* What a long call keeps in memory until it is answered; else 0. A poll is never long:
  * others would wait for its room. */
 static size_t
-long_call_bytes(const struct call *call, const struct bytes *notes)
+long_call_bytes(const struct api_request *api_request, const struct bytes *notes)
 {
     size_t size = notes->size;
-    for (unsigned i = 0; call->send != NULL && i < call->entries; i++)
-        size += call->send[i].publish.body->size;
-    return size > LIMIT_HTTP_SMALL_BYTES && call->verb != CALL_RECEIVE ? size : 0;
+    for (unsigned i = 0; api_request->send != NULL && i < api_request->entries; i++)
+        size += api_request->send[i].publish.body->size;
+    return size > LIMIT_HTTP_SMALL_BYTES && api_request->operation != API_RECEIVE ? size
+                                                                                  : 0;
 }
 
 static void
 send_to_core(struct http_conn *c,
-             struct parcel *parcel,
+             struct rpc_msg *rpc,
              size_t long_bytes,
              struct http_io *io)
 {
     set_state(c, CONN_WAITS, io);
     c->has_called = true;
-    c->asked_bytes = long_bytes;
-    c->site->asked_bytes += c->asked_bytes;
-    mail_chain_add(io->to_core, &parcel->mail);
+    c->pending_bytes = long_bytes;
+    c->context->pending_bytes += c->pending_bytes;
+    mail_list_add(io->to_core, &rpc->mail);
 }
 
 /* One step of a door that has them. Takes the inquiry. */
 static void
-step_door(struct http_conn *c,
-          struct http_exchange *x,
-          struct inquiry *q,
-          struct http_io *io)
+step_handler(struct http_conn *c,
+             struct http_exchange *x,
+             struct admin_request *q,
+             struct http_io *io)
 {
     c->resting = NULL;
-    q = c->site->doors[c->door]->step(x, q);
+    q = c->context->handlers[c->handler]->step(x, q);
     if (q == NULL) {
         c->framing.keeps_alive = c->framing.keeps_alive && !x->closes;
-        answer_now(c, x, io);
-    } else if (x->rests) {
+        reply_now(c, x, io);
+    } else if (x->is_delayed) {
         c->resting = q;
-        c->rest_ms = x->rest_ms;
+        c->delay_ms = x->delay_ms;
         if (c->is_open || x->response.status != 0)
             finish(c, x, io);
         set_state(c, CONN_RESTS, io);
     } else {
         c->has_left_call = true;
-        send_to_core(c, &q->parcel,
+        send_to_core(c, &q->rpc,
                      q->text.size > LIMIT_HTTP_SMALL_BYTES ? q->text.size : 0, io);
     }
 }
@@ -236,30 +241,30 @@ ask(struct http_conn *c, const struct http_request *request, struct http_io *io)
 {
     /* The sockets make known clients wait long before this. They cannot do that with the
      * first request of a connection. */
-    if (c->site->asked_bytes >= LIMIT_HTTP_ASKED_BYTES &&
+    if (c->context->pending_bytes >= LIMIT_HTTP_PENDING_BYTES &&
         request->body.size > LIMIT_HTTP_SMALL_BYTES) {
         refuse(c, request, 503, io);
         return;
     }
     struct http_exchange x = exchange_of(c, request, io);
-    if (c->door != NO_DOOR && c->site->doors[c->door]->step != NULL) {
-        step_door(c, &x, NULL, io);
+    if (c->handler != NO_HANDLER && c->context->handlers[c->handler]->step != NULL) {
+        step_handler(c, &x, NULL, io);
         return;
     }
-    struct call *call = NULL;
-    bool is_answered = answer_by_server(c->site, &x);
-    if (!is_answered && c->door != NO_DOOR)
-        call = c->site->doors[c->door]->ask(&x);
-    else if (!is_answered)
+    struct api_request *api_request = NULL;
+    bool is_replied = reply_by_server(c->context, &x);
+    if (!is_replied && c->handler != NO_HANDLER)
+        api_request = c->context->handlers[c->handler]->build_request(&x);
+    else if (!is_replied)
         http_response_plain(&x.response, 404);
-    if (call == NULL) {
-        answer_now(c, &x, io);
+    if (api_request == NULL) {
+        reply_now(c, &x, io);
         return;
     }
     bytes_fini(&x.response.headers);
     bytes_fini(&x.response.body);
-    c->notes = x.notes;
-    send_to_core(c, &call->parcel, long_call_bytes(call, &c->notes), io);
+    c->notes = x.saved_state;
+    send_to_core(c, &api_request->rpc, long_call_bytes(api_request, &c->notes), io);
 }
 
 /* --- Bytes --- */
@@ -268,7 +273,8 @@ ask(struct http_conn *c, const struct http_request *request, struct http_io *io)
 static bool
 has_tls(const struct http_conn *c, const struct http_request *r)
 {
-    return c->is_tls || head_is_same_word(http_header(r, "x-forwarded-proto"), "https");
+    return c->is_tls ||
+           header_token_equal(http_header(r, "x-forwarded-proto"), "https");
 }
 
 static void
@@ -281,31 +287,34 @@ skip(struct slice *data, size_t size)
 /* The body is not there yet, or in chunks: the head is kept, and the body comes after
  * it. */
 static void
-begin_body(struct http_conn *c, struct slice head, bool is_first, struct http_io *io)
+begin_body(struct http_conn *c, struct slice header, bool is_first, struct http_io *io)
 {
-    bytes_put_slice(&c->partial, head);
-    c->head_size = head.size;
+    bytes_put_slice(&c->partial, header);
+    c->header_size = header.size;
     c->chunks = (struct http_chunks){0};
-    if (c->framing.expects_continue && !c->framing.is_old && is_first)
+    if (c->framing.expects_continue && !c->framing.is_http_1_0 && is_first)
         bytes_put_text(io->out, "HTTP/1.1 100 Continue\r\n\r\n");
     set_state(c, CONN_BODY, io);
 }
 
 /* head: with the CR LF of its last line; data: what comes after its empty one. */
 static void
-use_head(struct http_conn *c, struct slice head, struct slice *data, struct http_io *io)
+use_header(struct http_conn *c,
+           struct slice header,
+           struct slice *data,
+           struct http_io *io)
 {
     struct http_request request;
-    unsigned status = http_request_read(head, &request, &c->framing);
+    unsigned status = http_request_read(header, &request, &c->framing);
     request.is_tls = has_tls(c, &request);
     if (status == 0 && !c->framing.is_chunked &&
-        c->framing.length > c->site->max_body_bytes)
+        c->framing.length > c->context->max_body_bytes)
         status = 413;
     if (status != 0) {
         bool is_readable = status != 400 && status != 431 && status != 505;
         refuse(c, is_readable ? &request : NULL, status, io);
     } else if (c->framing.is_chunked || c->framing.length > data->size) {
-        begin_body(c, head, data->size == 0, io);
+        begin_body(c, header, data->size == 0, io);
     } else {
         request.body = slice_of(data->data, (size_t)c->framing.length);
         skip(data, request.body.size);
@@ -315,7 +324,7 @@ use_head(struct http_conn *c, struct slice head, struct slice *data, struct http
 
 /* False: it has to wait for more. */
 static bool
-step_head(struct http_conn *c, struct slice *data, struct http_io *io)
+step_header(struct http_conn *c, struct slice *data, struct http_io *io)
 {
     if (io->unsent + io->out->size - io->begin > LIMIT_HTTP_UNSENT_BYTES)
         return false;
@@ -328,17 +337,17 @@ step_head(struct http_conn *c, struct slice *data, struct http_io *io)
         c->begun_ms = io->now_ms;
     }
     size_t seen =
-        data->size < LIMIT_HTTP_HEAD_BYTES ? data->size : LIMIT_HTTP_HEAD_BYTES;
+        data->size < LIMIT_HTTP_HEADER_BYTES ? data->size : LIMIT_HTTP_HEADER_BYTES;
     const uint8_t *end = memmem(data->data, seen, "\r\n\r\n", 4);
     size_t size = end == NULL ? seen : (size_t)(end - data->data) + 2;
-    struct slice head = slice_of(data->data, size);
-    if (head_is_hopeless(head)) {
+    struct slice header = slice_of(data->data, size);
+    if (header_is_invalid(header)) {
         refuse(c, NULL, 400, io);
     } else if (end != NULL) {
         skip(data, size + 2);
-        use_head(c, head, data, io);
-    } else if (seen == LIMIT_HTTP_HEAD_BYTES) {
-        refuse(c, NULL, memmem(head.data, size, "\r\n", 2) == NULL ? 414 : 431, io);
+        use_header(c, header, data, io);
+    } else if (seen == LIMIT_HTTP_HEADER_BYTES) {
+        refuse(c, NULL, memmem(header.data, size, "\r\n", 2) == NULL ? 414 : 431, io);
     } else {
         return false;
     }
@@ -351,13 +360,13 @@ use_partial(struct http_conn *c, unsigned status, struct http_io *io)
 {
     /* The request lies in what set_state() would free. */
     struct bytes partial = c->partial;
-    struct slice head = slice_of(partial.data, c->head_size);
+    struct slice header = slice_of(partial.data, c->header_size);
     struct http_request request;
     struct http_framing framing;
-    unsigned before = http_request_read(head, &request, &framing);
+    unsigned before = http_request_read(header, &request, &framing);
     assert(before == 0); /* as it was when the head came */
     request.is_tls = has_tls(c, &request);
-    request.body = slice_of(slice_end(head), partial.size - head.size);
+    request.body = slice_of(slice_end(header), partial.size - header.size);
     c->partial = (struct bytes){0};
     if (status == 0)
         ask(c, &request, io);
@@ -369,10 +378,10 @@ use_partial(struct http_conn *c, unsigned status, struct http_io *io)
 static enum status
 take_body(struct http_conn *c, struct slice *data)
 {
-    size_t have = c->partial.size - c->head_size;
+    size_t have = c->partial.size - c->header_size;
     if (c->framing.is_chunked)
-        return http_chunks_take(&c->chunks, data, c->site->max_body_bytes - have,
-                                &c->partial);
+        return http_chunks_parse(&c->chunks, data, c->context->max_body_bytes - have,
+                                 &c->partial);
     size_t left = (size_t)c->framing.length - have;
     size_t size = data->size < left ? data->size : left;
     bytes_put(&c->partial, data->data, size);
@@ -407,8 +416,8 @@ static bool
 step(struct http_conn *c, struct slice *data, struct http_io *io)
 {
     switch (c->state) {
-    case CONN_HEAD:
-        return step_head(c, data, io);
+    case CONN_HEADER:
+        return step_header(c, data, io);
     case CONN_BODY:
         return step_body(c, data, io);
     case CONN_WAITS:
@@ -422,7 +431,7 @@ step(struct http_conn *c, struct slice *data, struct http_io *io)
 }
 
 size_t
-http_conn_take(struct http_conn *c, struct slice data, struct http_io *io)
+http_conn_parse(struct http_conn *c, struct slice data, struct http_io *io)
 {
     size_t size = data.size;
     io->begin = io->out->size;
@@ -435,7 +444,7 @@ static void
 drop_resting(struct http_conn *c)
 {
     if (c->resting != NULL)
-        parcel_free(&c->resting->parcel);
+        rpc_free(&c->resting->rpc);
     c->resting = NULL;
 }
 
@@ -448,60 +457,61 @@ http_conn_end(struct http_conn *c, unsigned status, struct http_io *io)
     if (c->state == CONN_BODY)
         use_partial(c, status, io);
     else if ((http_conn_is_waiting(c) && !c->is_open) ||
-             (c->state == CONN_HEAD && c->has_begun))
+             (c->state == CONN_HEADER && c->has_begun))
         refuse(c, NULL, status, io);
     set_state(c, CONN_OVER, io);
 }
 
 void
-http_conn_deliver(struct http_conn *c, struct parcel *parcel, struct http_io *io)
+http_conn_deliver(struct http_conn *c, struct rpc_msg *rpc, struct http_io *io)
 {
-    if (parcel->kind == PARCEL_INQUIRY && c->state == CONN_WAITS) {
+    if (rpc->kind == RPC_ADMIN_REQUEST && c->state == CONN_WAITS) {
         struct http_exchange x = exchange_of(c, NULL, io);
-        step_door(c, &x, CONTAINER_OF(parcel, struct inquiry, parcel), io);
+        step_handler(c, &x, CONTAINER_OF(rpc, struct admin_request, rpc), io);
         return;
     }
-    if (parcel->kind == PARCEL_CALL && c->state == CONN_WAITS) {
+    if (rpc->kind == RPC_API_REQUEST && c->state == CONN_WAITS) {
         struct http_exchange x = exchange_of(c, NULL, io);
-        c->site->doors[c->door]->answer(&x, (struct call *)(void *)parcel);
-        answer_now(c, &x, io);
-    } else if (parcel->kind == PARCEL_CLOSE) {
+        c->context->handlers[c->handler]->build_response(
+            &x, (struct api_request *)(void *)rpc);
+        reply_now(c, &x, io);
+    } else if (rpc->kind == RPC_CLOSE) {
         http_conn_end(c, 503, io);
     }
-    parcel_free(parcel);
+    rpc_free(rpc);
 }
 
 void
-http_conn_turn(struct http_conn *c, bool has_room, struct http_io *io)
+http_conn_tick(struct http_conn *c, bool has_capacity, struct http_io *io)
 {
     bool is_due = io->now_ms >= http_conn_deadline(c);
-    bool wanted_room = http_conn_wants_room(c);
-    if (c->state == CONN_RESTS && has_room && (is_due || wanted_room)) {
+    bool wanted_room = http_conn_wants_output_space(c);
+    if (c->state == CONN_RESTS && has_capacity && (is_due || wanted_room)) {
         struct http_exchange x = exchange_of(c, NULL, io);
-        step_door(c, &x, c->resting, io);
+        step_handler(c, &x, c->resting, io);
     } else if (c->state == CONN_RESTS && is_due && !wanted_room) {
-        c->rest_ms = LIMIT_STREAM_STUCK_MS;
+        c->delay_ms = LIMIT_STREAM_STUCK_MS;
     } else if (is_due) {
         http_conn_end(c, 408, io);
     }
 }
 
 bool
-http_conn_wants_room(const struct http_conn *c)
+http_conn_wants_output_space(const struct http_conn *c)
 {
-    return c->state == CONN_RESTS && c->rest_ms == LIMIT_STREAM_STUCK_MS;
+    return c->state == CONN_RESTS && c->delay_ms == LIMIT_STREAM_STUCK_MS;
 }
 
 uint64_t
 http_conn_deadline(const struct http_conn *c)
 {
     switch (c->state) {
-    case CONN_HEAD:
-        return c->begun_ms + (c->has_begun ? LIMIT_HTTP_HEAD_MS : LIMIT_HTTP_IDLE_MS);
+    case CONN_HEADER:
+        return c->begun_ms + (c->has_begun ? LIMIT_HTTP_HEADER_MS : LIMIT_HTTP_IDLE_MS);
     case CONN_BODY:
         return c->begun_ms + LIMIT_HTTP_REQUEST_MS;
     case CONN_RESTS:
-        return c->begun_ms + c->rest_ms;
+        return c->begun_ms + c->delay_ms;
     case CONN_WAITS:
     case CONN_OVER:
         break;
@@ -516,7 +526,7 @@ http_conn_is_waiting(const struct http_conn *c)
 }
 
 bool
-http_conn_has_called(const struct http_conn *c)
+http_conn_has_requested(const struct http_conn *c)
 {
     return c->has_called;
 }
@@ -525,12 +535,12 @@ struct http_memory
 http_conn_memory(const struct http_conn *c)
 {
     size_t body_size =
-        c->framing.is_chunked ? c->site->max_body_bytes : (size_t)c->framing.length;
+        c->framing.is_chunked ? c->context->max_body_bytes : (size_t)c->framing.length;
     return (struct http_memory){
         .held_bytes =
             c->resting != NULL ? c->resting->text.capacity : c->partial.capacity,
-        .most_bytes = c->state == CONN_BODY ? c->head_size + body_size : 0,
-        .asked_bytes = c->asked_bytes,
+        .max_bytes = c->state == CONN_BODY ? c->header_size + body_size : 0,
+        .pending_bytes = c->pending_bytes,
     };
 }
 
@@ -548,7 +558,7 @@ http_conn_close(struct http_conn *c, struct http_io *io)
     drop_resting(c);
     bytes_fini(&c->notes);
     if (is_with_core)
-        mail_chain_add(io->to_core, &c->closed.parcel.mail);
+        mail_list_add(io->to_core, &c->closed.rpc.mail);
     else
         mem_free(c);
 }

@@ -16,8 +16,8 @@
 #include <string.h>
 
 #define FIRST_ELEMENTS 16
-#define PIECE_BYTES    (16u << 10)
-#define IDLE_PIECES    4
+#define CHUNK_BYTES    (16u << 10)
+#define IDLE_CHUNKS    4
 
 struct reading {
     XML_Parser parser;
@@ -26,15 +26,15 @@ struct reading {
     size_t parents[XML_LEVELS]; /* the open elements, by their places in the list */
     unsigned depth;             /* so many */
     size_t attribute_count;
-    unsigned idle_pieces; /* since the last element or text */
+    unsigned idle_chunks; /* since the last element or text */
     enum status status;
 };
 
 static void
-stop(struct reading *r, enum status why)
+stop(struct reading *r, enum status reason)
 {
     if (r->status == ST_OK)
-        r->status = why;
+        r->status = reason;
     XML_StopParser(r->parser, XML_FALSE);
 }
 
@@ -81,7 +81,7 @@ begin_cb(void *context, const XML_Char *name, const XML_Char **attributes)
     struct xml_document *d = r->document;
     if (r->status != ST_OK)
         return;
-    r->idle_pieces = 0;
+    r->idle_chunks = 0;
     for (; *attributes != NULL; attributes += 2)
         r->attribute_count++;
     if (r->depth == XML_LEVELS || r->attribute_count > XML_ATTRIBUTES) {
@@ -121,7 +121,7 @@ text_cb(void *context, const XML_Char *text, int size)
     if (r->status != ST_OK || r->depth == 0 || size <= 0)
         return;
     struct xml_document *d = r->document;
-    r->idle_pieces = 0;
+    r->idle_chunks = 0;
     size_t place = r->parents[r->depth - 1];
     struct xml_element *e = &d->elements[place];
     if (place + 1 == d->count) { /* no element in it yet: its text is the newest */
@@ -155,16 +155,16 @@ parse(struct reading *r, struct slice text)
     XML_SetElementHandler(r->parser, begin_cb, end_cb);
     XML_SetCharacterDataHandler(r->parser, text_cb);
     XML_SetStartDoctypeDeclHandler(r->parser, doctype_cb);
-    bool is_good = true;
-    for (size_t at = 0; is_good && at < text.size; at += PIECE_BYTES) {
-        bool is_last = text.size - at <= PIECE_BYTES;
-        size_t size = is_last ? text.size - at : PIECE_BYTES;
-        if (r->idle_pieces++ == IDLE_PIECES)
+    bool is_valid = true;
+    for (size_t at = 0; is_valid && at < text.size; at += CHUNK_BYTES) {
+        bool is_last = text.size - at <= CHUNK_BYTES;
+        size_t size = is_last ? text.size - at : CHUNK_BYTES;
+        if (r->idle_chunks++ == IDLE_CHUNKS)
             return ST_INVALID;
-        is_good = XML_Parse(r->parser, (const char *)text.data + at, (int)size,
-                            is_last) == XML_STATUS_OK;
+        is_valid = XML_Parse(r->parser, (const char *)text.data + at, (int)size,
+                             is_last) == XML_STATUS_OK;
     }
-    if (is_good || r->status != ST_OK)
+    if (is_valid || r->status != ST_OK)
         return r->status;
     return XML_GetErrorCode(r->parser) == XML_ERROR_NO_MEMORY ? ST_NOMEM : ST_INVALID;
 }

@@ -11,17 +11,17 @@
 static struct slice *
 item_of(struct smq_query *query, struct slice name)
 {
-    if (head_is_same_word(name, "peekonly"))
+    if (header_token_equal(name, "peekonly"))
         return &query->peekonly;
-    if (head_is_same_word(name, "waitseconds"))
+    if (header_token_equal(name, "waitseconds"))
         return &query->waitseconds;
-    if (head_is_same_word(name, "numofmessages"))
+    if (header_token_equal(name, "numofmessages"))
         return &query->count;
-    if (head_is_same_word(name, "receipthandle"))
+    if (header_token_equal(name, "receipthandle"))
         return &query->handle;
-    if (head_is_same_word(name, "visibilitytimeout"))
+    if (header_token_equal(name, "visibilitytimeout"))
         return &query->timeout;
-    if (head_is_same_word(name, "metaoverride"))
+    if (header_token_equal(name, "metaoverride"))
         return &query->metaoverride;
     return NULL;
 }
@@ -78,7 +78,7 @@ smq_read_number(struct slice text,
                 struct smq_fault *ret_fault)
 {
     uint64_t value;
-    if (!read_digits(text, &value) || value < range->least || value > range->most) {
+    if (!read_digits(text, &value) || value < range->min || value > range->max) {
         *ret_fault = smq_fault_range(range);
         return false;
     }
@@ -87,7 +87,7 @@ smq_read_number(struct slice text,
 }
 
 void
-smq_handle_put(const struct call_handle *handle, struct bytes *out)
+smq_handle_put(const struct api_receipt_handle *handle, struct bytes *out)
 {
     char id[UUID_TEXT_SIZE];
     uuid_format(&handle->id, id);
@@ -97,9 +97,9 @@ smq_handle_put(const struct call_handle *handle, struct bytes *out)
 }
 
 enum status
-smq_handle_read(struct slice text, struct call_handle *ret)
+smq_handle_read(struct slice text, struct api_receipt_handle *ret)
 {
-    struct call_handle handle;
+    struct api_receipt_handle handle;
     uint64_t lease;
     size_t size = UUID_TEXT_SIZE;
     if (text.size < size + 2 || text.data[size] != '-' ||

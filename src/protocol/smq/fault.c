@@ -39,7 +39,7 @@ smq_fault_range(const struct smq_range *range)
     struct smq_fault fault = {.code = SMQ_ARGUMENT};
     snprintf(fault.text, sizeof(fault.text),
              "The value of %s should between %u and %u%s.", range->name,
-             (unsigned)range->least, (unsigned)range->most, range->unit);
+             (unsigned)range->min, (unsigned)range->max, range->unit);
     return fault;
 }
 
@@ -65,7 +65,7 @@ smq_fault_of(uint16_t failure)
         snprintf(fault.text, sizeof(fault.text),
                  "The MessageBody is longer than the queue's MaximumMessageSize.");
         break;
-    case FAILURE_DLQ_RIGHT:
+    case FAILURE_DLQ_PERMISSION:
         fault.code = SMQ_DENIED;
         break;
     case FAILURE_REQUEST_SIZE:

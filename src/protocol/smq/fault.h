@@ -57,8 +57,8 @@ const char *smq_fault_text(const struct smq_fault *fault);
 /* Of an argument. */
 struct smq_range {
     const char *name;
-    uint32_t least;
-    uint32_t most;
+    uint32_t min;
+    uint32_t max;
     const char *unit; /* " seconds", or "" */
 };
 /* "The value of NAME should between LEAST and MOST UNIT." */

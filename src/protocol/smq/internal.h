@@ -34,8 +34,8 @@ enum smq_operation {
 };
 
 /* One a thread. */
-struct smq_tools {
-    bool is_good; /* else there is no hasher, and nothing can be done */
+struct smq_thread_context {
+    bool is_valid; /* else there is no hasher, and nothing can be done */
     struct hasher hasher;
     struct bytes text;  /* to sign, or of a message */
     struct bytes query; /* what the query's slices lie in */
@@ -53,7 +53,7 @@ struct smq_query {
 
 /* What answer() needs to know of the request. After it in the notes come the host and
  * what the operation keeps. */
-struct smq_notes {
+struct smq_saved {
     uint64_t random;
     uint8_t operation;
     uint8_t host_size;
@@ -64,25 +64,25 @@ struct smq_notes {
     uint8_t fault;
 };
 
-struct smq_ask {
+struct smq_request_state {
     struct http_exchange *x;
-    struct smq_tools *tools;
+    struct smq_thread_context *thread_context;
     const struct access_key *key;
     enum smq_operation operation;
     bool is_batch;
     struct slice queue; /* empty: a list of them */
-    char queue_name[CALL_NAME_BYTES];
+    char queue_name[API_NAME_BYTES];
     struct smq_query query;
     struct access_verdict verdict;
     struct smq_fault fault;
 };
 
-struct smq_answer {
+struct smq_response_state {
     struct http_exchange *x;
-    struct smq_tools *tools;
-    struct smq_notes notes;
+    struct smq_thread_context *thread_context;
+    struct smq_saved saved;
     struct slice host;
-    struct slice kept; /* by the operation */
+    struct slice stored; /* by the operation */
 };
 
 /* --- arguments.c --- */
@@ -96,38 +96,43 @@ bool smq_read_number(struct slice text,
                      uint32_t *ret_value,
                      struct smq_fault *ret_fault) MUST_USE;
 /* "ID-LEASE", both as they are shown. */
-void smq_handle_put(const struct call_handle *handle, struct bytes *out);
-enum status smq_handle_read(struct slice text, struct call_handle *ret) MUST_USE;
+void smq_handle_put(const struct api_receipt_handle *handle, struct bytes *out);
+enum status smq_handle_read(struct slice text, struct api_receipt_handle *ret) MUST_USE;
 
 /* --- message.c, queue.c: NULL with no fault is no memory --- */
 
-struct call *smq_send_ask(struct smq_ask *a);
-struct call *smq_receive_ask(struct smq_ask *a); /* and peek */
-struct call *smq_delete_ask(struct smq_ask *a);
-struct call *smq_change_ask(struct smq_ask *a);
-struct call *smq_queue_create_ask(struct smq_ask *a); /* and set */
-struct call *smq_queue_get_ask(struct smq_ask *a);    /* and delete */
-struct call *smq_queue_list_ask(struct smq_ask *a);
+struct api_request *smq_send_request(struct smq_request_state *a);
+struct api_request *smq_receive_request(struct smq_request_state *a); /* and peek */
+struct api_request *smq_delete_request(struct smq_request_state *a);
+struct api_request *smq_change_request(struct smq_request_state *a);
+struct api_request *smq_queue_create_request(struct smq_request_state *a); /* and set */
+struct api_request *smq_queue_get_request(struct smq_request_state *a); /* and delete */
+struct api_request *smq_queue_list_request(struct smq_request_state *a);
 
-void smq_send_answer(struct smq_answer *a, struct call *call);
-void smq_receive_answer(struct smq_answer *a, struct call *call);
-void smq_delete_answer(struct smq_answer *a, struct call *call);
-void smq_change_answer(struct smq_answer *a, struct call *call);
-void smq_queue_create_answer(struct smq_answer *a, struct call *call);
-void smq_queue_set_answer(struct smq_answer *a, struct call *call);
-void smq_queue_get_answer(struct smq_answer *a, struct call *call);
-void smq_queue_delete_answer(struct smq_answer *a, struct call *call);
-void smq_queue_list_answer(struct smq_answer *a, struct call *call);
+void smq_send_respond(struct smq_response_state *a, struct api_request *api_request);
+void smq_receive_respond(struct smq_response_state *a, struct api_request *api_request);
+void smq_delete_respond(struct smq_response_state *a, struct api_request *api_request);
+void smq_change_respond(struct smq_response_state *a, struct api_request *api_request);
+void smq_queue_create_respond(struct smq_response_state *a,
+                              struct api_request *api_request);
+void smq_queue_set_respond(struct smq_response_state *a,
+                           struct api_request *api_request);
+void smq_queue_get_respond(struct smq_response_state *a,
+                           struct api_request *api_request);
+void smq_queue_delete_respond(struct smq_response_state *a,
+                              struct api_request *api_request);
+void smq_queue_list_respond(struct smq_response_state *a,
+                            struct api_request *api_request);
 
 /* --- reply.c --- */
 
 /* Status and headers; an XML body's first line if there is one to come. */
-void smq_reply_begin(struct smq_answer *a, unsigned status, bool has_body);
+void smq_reply_begin(struct smq_response_state *a, unsigned status, bool has_body);
 /* <name xmlns="...">, and the end of it. */
-void smq_reply_open(struct smq_answer *a, const char *name);
-void smq_reply_close(struct smq_answer *a, const char *name);
-void smq_reply_fault(struct smq_answer *a, const struct smq_fault *fault);
+void smq_reply_open(struct smq_response_state *a, const char *name);
+void smq_reply_close(struct smq_response_state *a, const char *name);
+void smq_reply_fault(struct smq_response_state *a, const struct smq_fault *fault);
 /* "http://host", as the client sees it. */
-void smq_reply_put_host(const struct smq_answer *a, struct bytes *out);
+void smq_reply_put_host(const struct smq_response_state *a, struct bytes *out);
 
 #endif

@@ -13,7 +13,7 @@
 static const struct smq_range delay = {"DelaySeconds", 0, 604800, " seconds"};
 static const struct smq_range priority = {"Priority", 1, 16, ""};
 static const struct smq_range wait = {"waitseconds", 0, 30, " seconds"};
-static const struct smq_range count = {"numOfMessages", 1, CALL_ENTRIES, ""};
+static const struct smq_range count = {"numOfMessages", 1, API_ENTRIES, ""};
 static const struct smq_range timeout = {"VisibilityTimeout", 1, LIMIT_LEASE_SECS,
                                          " seconds"};
 
@@ -25,31 +25,32 @@ is_named(const struct xml_element *e, const char *name)
 
 /* Reads the body; false: the fault is set, or there is no memory. */
 static bool
-read_xml(struct smq_ask *a, struct xml_document *ret)
+read_xml(struct smq_request_state *a, struct xml_document *ret)
 {
     enum status status = xml_read(a->x->request->body, ret);
     if (status == ST_RANGE)
-        a->fault =
-            smq_fault_range(&(struct smq_range){"messages", 1, CALL_ENTRIES, ""});
+        a->fault = smq_fault_range(&(struct smq_range){"messages", 1, API_ENTRIES, ""});
     else if (status == ST_INVALID)
         a->fault.code = SMQ_XML;
     return status == ST_OK;
 }
 
-/* How many elements of that name the root has. 1 to CALL_ENTRIES, or 0 and a fault. */
+/* How many elements of that name the root has. 1 to API_ENTRIES, or 0 and a fault. */
 static uint8_t
-count_entries(struct smq_ask *a, const struct xml_document *d, const char *name)
+count_entries(struct smq_request_state *a,
+              const struct xml_document *d,
+              const char *name)
 {
     size_t found = 0;
     for (size_t i = 0; i < d->count; i++)
         found += d->elements[i].depth == 1 && is_named(&d->elements[i], name);
-    if (found >= 1 && found <= CALL_ENTRIES)
+    if (found >= 1 && found <= API_ENTRIES)
         return (uint8_t)found;
     char text[32];
     memcpy(text, "number of ", 10);
     size_t size = strlen(name);
     memcpy(text + 10, name, size + 1);
-    a->fault = smq_fault_range(&(struct smq_range){text, 1, CALL_ENTRIES, ""});
+    a->fault = smq_fault_range(&(struct smq_range){text, 1, API_ENTRIES, ""});
     return 0;
 }
 
@@ -68,10 +69,10 @@ body_of(struct slice text, struct bytes *room)
 
 /* False: the fault is set, or there is no memory. */
 static bool
-use_body(struct smq_ask *a,
+use_body(struct smq_request_state *a,
          const struct xml_element *e,
          struct publish_parts *parts,
-         struct call_send *send)
+         struct api_send *send)
 {
     uint8_t md5[MD5_BYTES];
     if (e == NULL || e->is_mixed) {
@@ -85,19 +86,19 @@ use_body(struct smq_ask *a,
         return false;
     }
     send->publish.fields.type = 1;
-    parts->body = body_of(e->text, &a->tools->text);
+    parts->body = body_of(e->text, &a->thread_context->text);
     send->counted_bytes = (uint32_t)e->text.size;
-    hash_md5(&a->tools->hasher, e->text, md5);
-    bytes_put(&a->x->notes, md5, sizeof md5);
+    hash_md5(&a->thread_context->hasher, e->text, md5);
+    bytes_put(&a->x->saved_state, md5, sizeof md5);
     return publish_set_parts(&send->publish, parts);
 }
 
 /* The element at place begins a message. */
 static bool
-use_message(struct smq_ask *a,
+use_message(struct smq_request_state *a,
             const struct xml_document *d,
             size_t place,
-            struct call_send *send)
+            struct api_send *send)
 {
     const struct xml_element *body = NULL;
     struct publish_parts parts = {0};
@@ -129,8 +130,8 @@ use_message(struct smq_ask *a,
     return use_body(a, body, &parts, send);
 }
 
-static struct call *
-make_send(struct smq_ask *a, const struct xml_document *d)
+static struct api_request *
+make_send(struct smq_request_state *a, const struct xml_document *d)
 {
     a->is_batch = is_named(&d->elements[0], "Messages");
     if (!a->is_batch && !is_named(&d->elements[0], "Message")) {
@@ -140,32 +141,33 @@ make_send(struct smq_ask *a, const struct xml_document *d)
     uint8_t entries = a->is_batch ? count_entries(a, d, "Message") : 1;
     if (entries == 0)
         return NULL;
-    struct call *call = call_new(CALL_SEND, a->x->conn, a->queue, entries);
-    if (call == NULL)
+    struct api_request *api_request =
+        api_request_new(API_SEND, a->x->conn, a->queue, entries);
+    if (api_request == NULL)
         return NULL;
-    call->flags = CALL_IS_WHOLE;
+    api_request->flags = API_IS_ATOMIC;
     size_t place = 0;
     for (unsigned i = 0; i < entries; i++, place++) {
         while (a->is_batch && (d->elements[place].depth != 1 ||
                                !is_named(&d->elements[place], "Message")))
             place++;
-        if (!use_message(a, d, place, &call->send[i])) {
-            parcel_free(&call->parcel);
+        if (!use_message(a, d, place, &api_request->send[i])) {
+            rpc_free(&api_request->rpc);
             return NULL;
         }
     }
-    return call;
+    return api_request;
 }
 
-struct call *
-smq_send_ask(struct smq_ask *a)
+struct api_request *
+smq_send_request(struct smq_request_state *a)
 {
     struct xml_document d;
     if (!read_xml(a, &d))
         return NULL;
-    struct call *call = make_send(a, &d);
+    struct api_request *api_request = make_send(a, &d);
     xml_document_fini(&d);
-    return call;
+    return api_request;
 }
 
 static void
@@ -195,37 +197,37 @@ put_error(const struct smq_fault *fault, struct bytes *out)
 }
 
 void
-smq_send_answer(struct smq_answer *a, struct call *call)
+smq_send_respond(struct smq_response_state *a, struct api_request *api_request)
 {
     struct bytes *body = &a->x->response.body;
-    struct smq_fault fault = smq_fault_of(call->results[0].code);
-    if (!a->notes.is_batch && fault.code != SMQ_NONE) {
+    struct smq_fault fault = smq_fault_of(api_request->results[0].code);
+    if (!a->saved.is_batch && fault.code != SMQ_NONE) {
         smq_reply_fault(a, &fault);
         return;
     }
-    bool is_good = true;
-    for (unsigned i = 0; i < call->entries; i++)
-        is_good = is_good && call->results[i].code == 0;
-    smq_reply_begin(a, is_good ? 201 : 500, true);
-    smq_reply_open(a, a->notes.is_batch ? "Messages" : "Message");
-    for (unsigned i = 0; i < call->entries; i++) {
-        fault = smq_fault_of(call->results[i].code);
-        bytes_put_text(body, a->notes.is_batch ? "<Message>" : "");
+    bool is_valid = true;
+    for (unsigned i = 0; i < api_request->entries; i++)
+        is_valid = is_valid && api_request->results[i].code == 0;
+    smq_reply_begin(a, is_valid ? 201 : 500, true);
+    smq_reply_open(a, a->saved.is_batch ? "Messages" : "Message");
+    for (unsigned i = 0; i < api_request->entries; i++) {
+        fault = smq_fault_of(api_request->results[i].code);
+        bytes_put_text(body, a->saved.is_batch ? "<Message>" : "");
         if (fault.code != SMQ_NONE) {
             put_error(&fault, body);
         } else {
-            put_id(&call->results[i].id, body);
-            put_md5(a->kept.data + (size_t)i * MD5_BYTES, body);
+            put_id(&api_request->results[i].id, body);
+            put_md5(a->stored.data + (size_t)i * MD5_BYTES, body);
         }
-        bytes_put_text(body, a->notes.is_batch ? "</Message>" : "");
+        bytes_put_text(body, a->saved.is_batch ? "</Message>" : "");
     }
-    smq_reply_close(a, a->notes.is_batch ? "Messages" : "Message");
+    smq_reply_close(a, a->saved.is_batch ? "Messages" : "Message");
 }
 
 /* --- Receiving and peeking --- */
 
-struct call *
-smq_receive_ask(struct smq_ask *a)
+struct api_request *
+smq_receive_request(struct smq_request_state *a)
 {
     uint32_t entries = 1;
     uint32_t secs = 0;
@@ -241,23 +243,24 @@ smq_receive_ask(struct smq_ask *a)
         (q->waitseconds.data != NULL &&
          !smq_read_number(q->waitseconds, &wait, &secs, &a->fault)))
         return NULL;
-    struct call *call = call_new(a->operation == SMQ_OP_PEEK ? CALL_PEEK : CALL_RECEIVE,
-                                 a->x->conn, a->queue, (uint8_t)entries);
-    if (call == NULL)
+    struct api_request *api_request =
+        api_request_new(a->operation == SMQ_OP_PEEK ? API_PEEK : API_RECEIVE,
+                        a->x->conn, a->queue, (uint8_t)entries);
+    if (api_request == NULL)
         return NULL;
     bool is_peek = a->operation == SMQ_OP_PEEK; /* which never waits */
-    call->has_wait = is_peek || q->waitseconds.data != NULL;
-    call->wait_secs = is_peek ? 0 : secs;
-    return call;
+    api_request->has_wait = is_peek || q->waitseconds.data != NULL;
+    api_request->wait_secs = is_peek ? 0 : secs;
+    return api_request;
 }
 
 /* The text that the client gets, and its MD5. What XML cannot carry comes in base64,
  * with an element that says so. */
 static void
-put_body(struct smq_answer *a, const struct call_message *m)
+put_body(struct smq_response_state *a, const struct api_message *m)
 {
     struct bytes *out = &a->x->response.body;
-    struct bytes *text = &a->tools->text;
+    struct bytes *text = &a->thread_context->text;
     struct content content;
     content_init(&content, m->body, &m->fields, m->fields.attributes_kind);
     struct slice json = content.body;
@@ -277,7 +280,7 @@ put_body(struct smq_answer *a, const struct call_message *m)
         base64_encode(body, text->data + text->size);
         body = slice_of(text->data + text->size, size);
     }
-    hash_md5(&a->tools->hasher, body, md5);
+    hash_md5(&a->thread_context->hasher, body, md5);
     put_md5(md5, out);
     xml_put_element(out, "MessageBody", body);
     if (!is_text || content.type == BODY_BINARY)
@@ -286,16 +289,17 @@ put_body(struct smq_answer *a, const struct call_message *m)
 }
 
 static void
-put_facts(const struct call_message *m, struct bytes *out)
+put_facts(const struct api_message *m, struct bytes *out)
 {
-    struct fact facts[FACT_COUNT];
-    size_t fact_count = facts_of(m->body, &m->fields, &m->death, facts);
+    struct system_attribute facts[SYSTEM_ATTRIBUTE_COUNT];
+    size_t fact_count =
+        system_attributes_of(m->body, &m->fields, &m->dead_letter, facts);
     struct slice key =
         slice_of(m->body->data + m->fields.body_size, m->fields.key_size);
     if (fact_count > 0 && key.size > 0 && xml_can_carry(key))
         xml_put_element(out, "MessageGroupId", key);
-    for (const struct fact *f = facts; f < facts + fact_count; f++) {
-        const char *name = fact_info(f->id)->pull;
+    for (const struct system_attribute *f = facts; f < facts + fact_count; f++) {
+        const char *name = system_attribute_info(f->id)->sqs;
         if (name != NULL && f->text.size > 0)
             xml_put_element(out, name, f->text);
         else if (name != NULL)
@@ -304,10 +308,10 @@ put_facts(const struct call_message *m, struct bytes *out)
 }
 
 static void
-put_message(struct smq_answer *a, const struct call_message *m)
+put_message(struct smq_response_state *a, const struct api_message *m)
 {
     struct bytes *out = &a->x->response.body;
-    bool is_peek = a->notes.operation == SMQ_OP_PEEK;
+    bool is_peek = a->saved.operation == SMQ_OP_PEEK;
     put_id(&m->handle.id, out);
     if (!is_peek) {
         bytes_put_text(out, "<ReceiptHandle>");
@@ -325,97 +329,100 @@ put_message(struct smq_answer *a, const struct call_message *m)
 }
 
 void
-smq_receive_answer(struct smq_answer *a, struct call *call)
+smq_receive_respond(struct smq_response_state *a, struct api_request *api_request)
 {
     struct bytes *body = &a->x->response.body;
-    if (call->message_count == 0) {
+    if (api_request->message_count == 0) {
         smq_reply_fault(a, &(struct smq_fault){.code = SMQ_NO_MESSAGE});
         return;
     }
     smq_reply_begin(a, 200, true);
-    smq_reply_open(a, a->notes.is_batch ? "Messages" : "Message");
-    for (uint32_t i = 0; i < call->message_count; i++) {
-        bytes_put_text(body, a->notes.is_batch ? "<Message>" : "");
-        put_message(a, &call->messages[i]);
-        bytes_put_text(body, a->notes.is_batch ? "</Message>" : "");
+    smq_reply_open(a, a->saved.is_batch ? "Messages" : "Message");
+    for (uint32_t i = 0; i < api_request->message_count; i++) {
+        bytes_put_text(body, a->saved.is_batch ? "<Message>" : "");
+        put_message(a, &api_request->messages[i]);
+        bytes_put_text(body, a->saved.is_batch ? "</Message>" : "");
     }
-    smq_reply_close(a, a->notes.is_batch ? "Messages" : "Message");
+    smq_reply_close(a, a->saved.is_batch ? "Messages" : "Message");
 }
 
 /* --- Handles --- */
 
 /* Of a query: one that cannot be ours is a fault. */
-static struct call *
-call_by_handle(struct smq_ask *a, enum call_verb verb)
+static struct api_request *
+call_by_handle(struct smq_request_state *a, enum api_operation verb)
 {
-    struct call_handle handle;
+    struct api_receipt_handle handle;
     if (a->query.handle.size == 0)
         a->fault.code = SMQ_NO_HANDLE;
     else if (smq_handle_read(a->query.handle, &handle) != ST_OK)
         a->fault.code = SMQ_HANDLE;
     if (a->fault.code != SMQ_NONE)
         return NULL;
-    struct call *call = call_new(verb, a->x->conn, a->queue, 1);
-    if (call != NULL)
-        call->handles[0] = handle;
-    return call;
+    struct api_request *api_request = api_request_new(verb, a->x->conn, a->queue, 1);
+    if (api_request != NULL)
+        api_request->handles[0] = handle;
+    return api_request;
 }
 
 /* Kept for the answer: u8 whether it can be ours, u8 size, the text. One that cannot
  * stays zero in the call, which no message has. */
 static void
-use_handle(struct smq_ask *a, struct slice text, struct call_handle *handle)
+use_handle(struct smq_request_state *a,
+           struct slice text,
+           struct api_receipt_handle *handle)
 {
-    struct bytes *notes = &a->x->notes;
-    bytes_put_u8(notes, smq_handle_read(text, handle) == ST_OK);
+    struct bytes *saved = &a->x->saved_state;
+    bytes_put_u8(saved, smq_handle_read(text, handle) == ST_OK);
     if (text.size > HANDLE_TEXT_BYTES)
         text.size = 0;
-    bytes_put_u8(notes, (uint8_t)text.size);
-    bytes_put_slice(notes, text);
+    bytes_put_u8(saved, (uint8_t)text.size);
+    bytes_put_slice(saved, text);
 }
 
-static struct call *
-make_delete(struct smq_ask *a, const struct xml_document *d)
+static struct api_request *
+make_delete(struct smq_request_state *a, const struct xml_document *d)
 {
     if (!is_named(&d->elements[0], "ReceiptHandles")) {
         a->fault.code = SMQ_XML;
         return NULL;
     }
     uint8_t entries = count_entries(a, d, "ReceiptHandle");
-    struct call *call =
-        entries == 0 ? NULL : call_new(CALL_DELETE, a->x->conn, a->queue, entries);
-    if (call == NULL)
+    struct api_request *api_request =
+        entries == 0 ? NULL
+                     : api_request_new(API_DELETE, a->x->conn, a->queue, entries);
+    if (api_request == NULL)
         return NULL;
     unsigned next = 0;
     for (size_t i = 0; i < d->count; i++)
         if (d->elements[i].depth == 1 && is_named(&d->elements[i], "ReceiptHandle"))
-            use_handle(a, d->elements[i].text, &call->handles[next++]);
-    return call;
+            use_handle(a, d->elements[i].text, &api_request->handles[next++]);
+    return api_request;
 }
 
-struct call *
-smq_delete_ask(struct smq_ask *a)
+struct api_request *
+smq_delete_request(struct smq_request_state *a)
 {
     if (a->query.handle.data != NULL || a->x->request->body.size == 0)
-        return call_by_handle(a, CALL_DELETE);
+        return call_by_handle(a, API_DELETE);
     struct xml_document d;
     a->is_batch = true;
     if (!read_xml(a, &d))
         return NULL;
-    struct call *call = make_delete(a, &d);
+    struct api_request *api_request = make_delete(a, &d);
     xml_document_fini(&d);
-    return call;
+    return api_request;
 }
 
 static void
-put_delete_errors(struct smq_answer *a, const struct call *call)
+put_delete_errors(struct smq_response_state *a, const struct api_request *api_request)
 {
     struct bytes *body = &a->x->response.body;
-    struct reader kept = reader_of(a->kept);
-    for (unsigned i = 0; i < call->entries; i++) {
-        bool can_be_ours = read_u8(&kept) != 0;
-        struct slice text = read_slice(&kept, read_u8(&kept));
-        struct smq_fault fault = smq_fault_of(call->results[i].code);
+    struct reader stored = reader_of(a->stored);
+    for (unsigned i = 0; i < api_request->entries; i++) {
+        bool can_be_ours = read_u8(&stored) != 0;
+        struct slice text = read_slice(&stored, read_u8(&stored));
+        struct smq_fault fault = smq_fault_of(api_request->results[i].code);
         if (fault.code == SMQ_NONE)
             continue;
         if (!can_be_ours)
@@ -428,26 +435,26 @@ put_delete_errors(struct smq_answer *a, const struct call *call)
 }
 
 void
-smq_delete_answer(struct smq_answer *a, struct call *call)
+smq_delete_respond(struct smq_response_state *a, struct api_request *api_request)
 {
     uint16_t failure = 0;
-    for (unsigned i = 0; i < call->entries && failure == 0; i++)
-        failure = call->results[i].code;
+    for (unsigned i = 0; i < api_request->entries && failure == 0; i++)
+        failure = api_request->results[i].code;
     struct smq_fault fault = smq_fault_of(failure);
     if (failure == 0) {
         smq_reply_begin(a, 204, false);
-    } else if (!a->notes.is_batch) {
+    } else if (!a->saved.is_batch) {
         smq_reply_fault(a, &fault);
     } else {
         smq_reply_begin(a, 404, true);
         smq_reply_open(a, "Errors");
-        put_delete_errors(a, call);
+        put_delete_errors(a, api_request);
         smq_reply_close(a, "Errors");
     }
 }
 
-struct call *
-smq_change_ask(struct smq_ask *a)
+struct api_request *
+smq_change_request(struct smq_request_state *a)
 {
     uint32_t secs = 0;
     bool has_both = a->query.handle.size > 0 && a->query.timeout.size > 0;
@@ -456,29 +463,30 @@ smq_change_ask(struct smq_ask *a)
     if (a->fault.code != SMQ_NONE ||
         (has_both && !smq_read_number(a->query.timeout, &timeout, &secs, &a->fault)))
         return NULL;
-    struct call *call = call_by_handle(a, CALL_EXTEND);
-    if (call == NULL)
+    struct api_request *api_request = call_by_handle(a, API_EXTEND);
+    if (api_request == NULL)
         return NULL;
-    call->flags = CALL_RENEWS;
-    call->handle_secs[0] = secs;
-    return call;
+    api_request->flags = API_RENEWS;
+    api_request->handle_secs[0] = secs;
+    return api_request;
 }
 
 void
-smq_change_answer(struct smq_answer *a, struct call *call)
+smq_change_respond(struct smq_response_state *a, struct api_request *api_request)
 {
     struct bytes *body = &a->x->response.body;
-    struct smq_fault fault = smq_fault_of(call->results[0].code);
+    struct smq_fault fault = smq_fault_of(api_request->results[0].code);
     if (fault.code != SMQ_NONE) {
         smq_reply_fault(a, &fault);
         return;
     }
-    struct call_handle handle = {call->handles[0].id, call->results[0].lease};
+    struct api_receipt_handle handle = {api_request->handles[0].id,
+                                        api_request->results[0].lease};
     smq_reply_begin(a, 200, true);
     smq_reply_open(a, "ChangeVisibility");
     bytes_put_text(body, "<ReceiptHandle>");
     smq_handle_put(&handle, body);
     bytes_put_text(body, "</ReceiptHandle>");
-    xml_put_number(body, "NextVisibleTime", call->results[0].until_ms);
+    xml_put_number(body, "NextVisibleTime", api_request->results[0].until_ms);
     smq_reply_close(a, "ChangeVisibility");
 }

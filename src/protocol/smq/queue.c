@@ -24,7 +24,7 @@ static const struct {
 
 /* Fills values of those that are named, and says which. False: the fault is set. */
 static bool
-read_attributes(struct smq_ask *a,
+read_attributes(struct smq_request_state *a,
                 const struct xml_document *d,
                 uint32_t values[ATTRIBUTE_COUNT],
                 bool is_named[ATTRIBUTE_COUNT])
@@ -48,7 +48,7 @@ read_attributes(struct smq_ask *a,
 }
 
 static bool
-read_body(struct smq_ask *a,
+read_body(struct smq_request_state *a,
           uint32_t values[ATTRIBUTE_COUNT],
           bool is_named[ATTRIBUTE_COUNT])
 {
@@ -60,14 +60,14 @@ read_body(struct smq_ask *a,
         a->fault.code = status == ST_NOMEM ? SMQ_INTERNAL : SMQ_XML;
         return false;
     }
-    bool is_good = read_attributes(a, &d, values, is_named);
+    bool is_valid = read_attributes(a, &d, values, is_named);
     xml_document_fini(&d);
-    return is_good;
+    return is_valid;
 }
 
 /* A queue that is made has all five, so that one that is there is compared by them. */
-struct call *
-smq_queue_create_ask(struct smq_ask *a)
+struct api_request *
+smq_queue_create_request(struct smq_request_state *a)
 {
     bool is_create = a->operation == SMQ_OP_QUEUE_CREATE;
     uint32_t values[ATTRIBUTE_COUNT];
@@ -76,54 +76,55 @@ smq_queue_create_ask(struct smq_ask *a)
         values[i] = attributes[i].standard;
     if (!read_body(a, values, is_named))
         return NULL;
-    struct call *call = call_new(is_create ? CALL_QUEUE_CREATE : CALL_QUEUE_SET,
-                                 a->x->conn, a->queue, 0);
-    if (call == NULL)
+    struct api_request *api_request = api_request_new(
+        is_create ? API_QUEUE_CREATE : API_QUEUE_SET, a->x->conn, a->queue, 0);
+    if (api_request == NULL)
         return NULL;
     for (size_t i = 0; i < ATTRIBUTE_COUNT; i++)
         if (is_create || is_named[i])
-            call->settings[call->setting_count++] =
-                (struct call_setting){.id = attributes[i].id, .value = values[i]};
-    return call;
+            api_request->settings[api_request->setting_count++] =
+                (struct api_setting){.id = attributes[i].id, .value = values[i]};
+    return api_request;
 }
 
 void
-smq_queue_create_answer(struct smq_answer *a, struct call *call)
+smq_queue_create_respond(struct smq_response_state *a, struct api_request *api_request)
 {
     struct bytes *headers = &a->x->response.headers;
-    smq_reply_begin(a, call->is_new ? 201 : 204, false);
+    smq_reply_begin(a, api_request->is_new ? 201 : 204, false);
     bytes_put_text(headers, "Location: ");
     smq_reply_put_host(a, headers);
     bytes_put_text(headers, "/queues/");
-    bytes_put(headers, call->queue, call->queue_size);
+    bytes_put(headers, api_request->queue, api_request->queue_size);
     bytes_put_text(headers, "\r\n");
 }
 
 void
-smq_queue_set_answer(struct smq_answer *a, struct call *call)
+smq_queue_set_respond(struct smq_response_state *a, struct api_request *api_request)
 {
-    (void)call;
+    (void)api_request;
     smq_reply_begin(a, 204, false);
 }
 
 /* --- Showing and deleting --- */
 
-struct call *
-smq_queue_get_ask(struct smq_ask *a)
+struct api_request *
+smq_queue_get_request(struct smq_request_state *a)
 {
-    return call_new(a->operation == SMQ_OP_QUEUE_GET ? CALL_QUEUE_GET
-                                                     : CALL_QUEUE_DELETE,
-                    a->x->conn, a->queue, 0);
+    return api_request_new(a->operation == SMQ_OP_QUEUE_GET ? API_QUEUE_GET
+                                                            : API_QUEUE_DELETE,
+                           a->x->conn, a->queue, 0);
 }
 
 void
-smq_queue_get_answer(struct smq_answer *a, struct call *call)
+smq_queue_get_respond(struct smq_response_state *a, struct api_request *api_request)
 {
     struct bytes *body = &a->x->response.body;
-    const struct call_queue *info = call->info;
+    const struct api_queue *info = api_request->info;
     smq_reply_begin(a, 200, true);
     smq_reply_open(a, "Queue");
-    xml_put_element(body, "QueueName", slice_of(call->queue, call->queue_size));
+    xml_put_element(body, "QueueName",
+                    slice_of(api_request->queue, api_request->queue_size));
     xml_put_number(body, "CreateTime", info->created_ms / 1000);
     xml_put_number(body, "LastModifyTime", info->changed_ms / 1000);
     for (size_t i = 0; i < ATTRIBUTE_COUNT; i++)
@@ -131,28 +132,28 @@ smq_queue_get_answer(struct smq_answer *a, struct call *call)
                        info->settings[attributes[i].id]);
     xml_put_element(body, "LoggingEnabled", slice_from_text("False"));
     xml_put_number(body, "ActiveMessages", info->waiting);
-    xml_put_number(body, "InactiveMessages", info->held);
+    xml_put_number(body, "InactiveMessages", info->in_flight);
     xml_put_number(body, "DelayMessages", info->delayed);
     smq_reply_close(a, "Queue");
 }
 
 void
-smq_queue_delete_answer(struct smq_answer *a, struct call *call)
+smq_queue_delete_respond(struct smq_response_state *a, struct api_request *api_request)
 {
-    (void)call;
+    (void)api_request;
     smq_reply_begin(a, 204, false);
 }
 
 /* --- Listing --- */
 
-/* Into out[CALL_NAME_BYTES]; longer than any name is a fault. */
+/* Into out[API_NAME_BYTES]; longer than any name is a fault. */
 static bool
-use_name(struct smq_ask *a, const char *header, char *out, uint8_t *ret_size)
+use_name(struct smq_request_state *a, const char *header, char *out, uint8_t *ret_size)
 {
     struct slice value = http_header(a->x->request, header);
-    if (value.size > CALL_NAME_BYTES) {
+    if (value.size > API_NAME_BYTES) {
         a->fault = smq_fault_range(
-            &(struct smq_range){header, 0, CALL_NAME_BYTES, " characters"});
+            &(struct smq_range){header, 0, API_NAME_BYTES, " characters"});
         return false;
     }
     *ret_size = (uint8_t)value.size;
@@ -162,39 +163,41 @@ use_name(struct smq_ask *a, const char *header, char *out, uint8_t *ret_size)
 }
 
 /* Only queues that the key may do something with. */
-static struct call *
-make_list(struct smq_ask *a, uint32_t most)
+static struct api_request *
+make_list(struct smq_request_state *a, uint32_t max)
 {
-    struct call *call = call_new(CALL_QUEUE_LIST, a->x->conn, slice_of(NULL, 0), 0);
-    if (call == NULL)
+    struct api_request *api_request =
+        api_request_new(API_QUEUE_LIST, a->x->conn, slice_of(NULL, 0), 0);
+    if (api_request == NULL)
         return NULL;
-    call->count = most;
-    call->viewer = access_key_viewer(a->key);
-    if (call->viewer != NULL &&
-        use_name(a, "x-mns-prefix", call->prefix, &call->prefix_size) &&
-        use_name(a, "x-mns-marker", call->after, &call->after_size))
-        return call;
-    parcel_free(&call->parcel);
+    api_request->count = max;
+    api_request->viewer = access_key_viewer(a->key);
+    if (api_request->viewer != NULL &&
+        use_name(a, "x-mns-prefix", api_request->prefix, &api_request->prefix_size) &&
+        use_name(a, "x-mns-marker", api_request->after, &api_request->after_size))
+        return api_request;
+    rpc_free(&api_request->rpc);
     return NULL;
 }
 
-struct call *
-smq_queue_list_ask(struct smq_ask *a)
+struct api_request *
+smq_queue_list_request(struct smq_request_state *a)
 {
     static const struct smq_range range = {"x-mns-ret-number", 1, LIST_COUNT, ""};
     struct slice value = http_header(a->x->request, range.name);
-    uint32_t most = LIST_COUNT;
-    if (value.data != NULL && !smq_read_number(value, &range, &most, &a->fault))
+    uint32_t max = LIST_COUNT;
+    if (value.data != NULL && !smq_read_number(value, &range, &max, &a->fault))
         return NULL;
-    return make_list(a, most);
+    return make_list(a, max);
 }
 
 /* The marker is the last name: the next page begins after it. */
 void
-smq_queue_list_answer(struct smq_answer *a, struct call *call)
+smq_queue_list_respond(struct smq_response_state *a, struct api_request *api_request)
 {
     struct bytes *body = &a->x->response.body;
-    struct reader names = reader_of(slice_of(call->names.data, call->names.size));
+    struct reader names =
+        reader_of(slice_of(api_request->names.data, api_request->names.size));
     struct slice name = {NULL, 0};
     smq_reply_begin(a, 200, true);
     smq_reply_open(a, "Queues");
@@ -206,7 +209,7 @@ smq_queue_list_answer(struct smq_answer *a, struct call *call)
         xml_put_text(body, name);
         bytes_put_text(body, "</QueueURL></Queue>");
     }
-    if (call->has_more)
+    if (api_request->has_more)
         xml_put_element(body, "NextMarker", name);
     smq_reply_close(a, "Queues");
 }

@@ -2,22 +2,22 @@
 #include "protocol/smq/internal.h"
 
 void
-smq_reply_put_host(const struct smq_answer *a, struct bytes *out)
+smq_reply_put_host(const struct smq_response_state *a, struct bytes *out)
 {
-    bytes_put_text(out, a->notes.is_tls ? "https://" : "http://");
+    bytes_put_text(out, a->saved.is_tls ? "https://" : "http://");
     xml_put_text(out, a->host);
 }
 
 /* 24 digits: of the number that this exchange alone has, and of the connection. */
 static void
-put_request_id(const struct smq_answer *a, struct bytes *out)
+put_request_id(const struct smq_response_state *a, struct bytes *out)
 {
-    bytes_printf(out, "%016llX%08X", (unsigned long long)a->notes.random,
+    bytes_printf(out, "%016llX%08X", (unsigned long long)a->saved.random,
                  (unsigned)a->x->conn);
 }
 
 void
-smq_reply_begin(struct smq_answer *a, unsigned status, bool has_body)
+smq_reply_begin(struct smq_response_state *a, unsigned status, bool has_body)
 {
     struct bytes *headers = &a->x->response.headers;
     a->x->response.status = status;
@@ -32,7 +32,7 @@ smq_reply_begin(struct smq_answer *a, unsigned status, bool has_body)
 }
 
 void
-smq_reply_open(struct smq_answer *a, const char *name)
+smq_reply_open(struct smq_response_state *a, const char *name)
 {
     struct bytes *body = &a->x->response.body;
     bytes_put_u8(body, '<');
@@ -41,7 +41,7 @@ smq_reply_open(struct smq_answer *a, const char *name)
 }
 
 void
-smq_reply_close(struct smq_answer *a, const char *name)
+smq_reply_close(struct smq_response_state *a, const char *name)
 {
     struct bytes *body = &a->x->response.body;
     bytes_put_text(body, "</");
@@ -50,7 +50,7 @@ smq_reply_close(struct smq_answer *a, const char *name)
 }
 
 void
-smq_reply_fault(struct smq_answer *a, const struct smq_fault *fault)
+smq_reply_fault(struct smq_response_state *a, const struct smq_fault *fault)
 {
     struct bytes *body = &a->x->response.body;
     smq_reply_begin(a, smq_code_status(fault->code), true);

@@ -11,28 +11,29 @@
 
 #include <string.h>
 
-#define KEPT_BYTES (256u << 10)
+#define STORED_BYTES (256u << 10)
 #define ANY_RIGHT                                                                      \
     (ACCESS_PUBLISH | ACCESS_CONSUME | ACCESS_INSPECT | ACCESS_MANAGE | ACCESS_ADMIN)
 
 static const struct {
-    struct call *(*ask)(struct smq_ask *a);
-    void (*answer)(struct smq_answer *a, struct call *call);
-    uint8_t rights; /* one of them is enough */
+    struct api_request *(*request)(struct smq_request_state *a);
+    void (*respond)(struct smq_response_state *a, struct api_request *api_request);
+    uint8_t permissions; /* one of them is enough */
 } operations[SMQ_OP_COUNT] = {
-    [SMQ_OP_SEND] = {smq_send_ask, smq_send_answer, ACCESS_PUBLISH},
-    [SMQ_OP_RECEIVE] = {smq_receive_ask, smq_receive_answer, ACCESS_CONSUME},
-    [SMQ_OP_PEEK] = {smq_receive_ask, smq_receive_answer,
+    [SMQ_OP_SEND] = {smq_send_request, smq_send_respond, ACCESS_PUBLISH},
+    [SMQ_OP_RECEIVE] = {smq_receive_request, smq_receive_respond, ACCESS_CONSUME},
+    [SMQ_OP_PEEK] = {smq_receive_request, smq_receive_respond,
                      ACCESS_CONSUME | ACCESS_INSPECT},
-    [SMQ_OP_DELETE] = {smq_delete_ask, smq_delete_answer, ACCESS_CONSUME},
-    [SMQ_OP_CHANGE] = {smq_change_ask, smq_change_answer, ACCESS_CONSUME},
-    [SMQ_OP_QUEUE_CREATE] = {smq_queue_create_ask, smq_queue_create_answer,
+    [SMQ_OP_DELETE] = {smq_delete_request, smq_delete_respond, ACCESS_CONSUME},
+    [SMQ_OP_CHANGE] = {smq_change_request, smq_change_respond, ACCESS_CONSUME},
+    [SMQ_OP_QUEUE_CREATE] = {smq_queue_create_request, smq_queue_create_respond,
                              ACCESS_ADMIN},
-    [SMQ_OP_QUEUE_SET] = {smq_queue_create_ask, smq_queue_set_answer,
+    [SMQ_OP_QUEUE_SET] = {smq_queue_create_request, smq_queue_set_respond,
                           ACCESS_MANAGE | ACCESS_ADMIN},
-    [SMQ_OP_QUEUE_GET] = {smq_queue_get_ask, smq_queue_get_answer, ANY_RIGHT},
-    [SMQ_OP_QUEUE_DELETE] = {smq_queue_get_ask, smq_queue_delete_answer, ACCESS_ADMIN},
-    [SMQ_OP_QUEUE_LIST] = {smq_queue_list_ask, smq_queue_list_answer, 0},
+    [SMQ_OP_QUEUE_GET] = {smq_queue_get_request, smq_queue_get_respond, ANY_RIGHT},
+    [SMQ_OP_QUEUE_DELETE] = {smq_queue_get_request, smq_queue_delete_respond,
+                             ACCESS_ADMIN},
+    [SMQ_OP_QUEUE_LIST] = {smq_queue_list_request, smq_queue_list_respond, 0},
 };
 
 /* --- Which operation --- */
@@ -100,14 +101,14 @@ is_name_char(uint8_t c, bool is_new)
 
 /* Queues that were made elsewhere can be used by any name that they may have. */
 static enum smq_code
-read_queue(struct smq_ask *a, struct slice encoded)
+read_queue(struct smq_request_state *a, struct slice encoded)
 {
-    struct bytes *text = &a->tools->text;
+    struct bytes *text = &a->thread_context->text;
     bool is_new = a->operation == SMQ_OP_QUEUE_CREATE;
     bytes_clear(text);
     if (http_decode(encoded, false, text) != ST_OK)
         return SMQ_QUEUE_NAME;
-    if (text->size == 0 || text->size > CALL_NAME_BYTES)
+    if (text->size == 0 || text->size > API_NAME_BYTES)
         return SMQ_QUEUE_LENGTH;
     for (size_t i = 0; i < text->size; i++)
         if (!is_name_char(text->data[i], is_new))
@@ -122,15 +123,15 @@ read_queue(struct smq_ask *a, struct slice encoded)
 static bool
 is_true(struct slice value)
 {
-    return head_is_same_word(value, "true");
+    return header_token_equal(value, "true");
 }
 
 /* What the query makes of an operation. */
 static enum smq_code
-read_query(struct smq_ask *a)
+read_query(struct smq_request_state *a)
 {
     const struct slice query = a->x->request->query;
-    enum smq_code code = smq_query_read(query, &a->tools->query, &a->query);
+    enum smq_code code = smq_query_read(query, &a->thread_context->query, &a->query);
     if (a->operation == SMQ_OP_QUEUE_CREATE && is_true(a->query.metaoverride))
         a->operation = SMQ_OP_QUEUE_SET;
     if (a->operation == SMQ_OP_RECEIVE && is_true(a->query.peekonly))
@@ -140,13 +141,13 @@ read_query(struct smq_ask *a)
 
 /* All that comes before the XML. */
 static enum smq_code
-understand(struct smq_ask *a)
+understand(struct smq_request_state *a)
 {
     const struct http_request *r = a->x->request;
     struct slice queue;
     bool is_messages;
-    enum smq_code code =
-        smq_signature_check(a->x, &a->tools->hasher, &a->tools->text, &a->key);
+    enum smq_code code = smq_signature_check(a->x, &a->thread_context->hasher,
+                                             &a->thread_context->text, &a->key);
     if (code != SMQ_NONE)
         return code;
     if (!split_path(r->path, &queue, &is_messages))
@@ -159,7 +160,8 @@ understand(struct smq_ask *a)
     if (code == SMQ_NONE && has_queue)
         code = read_queue(a, queue);
     if (code == SMQ_NONE && has_queue &&
-        !access_judge(a->key, a->queue, operations[a->operation].rights, &a->verdict))
+        !access_check(a->key, a->queue, operations[a->operation].permissions,
+                      &a->verdict))
         code = SMQ_DENIED;
     return code;
 }
@@ -167,142 +169,142 @@ understand(struct smq_ask *a)
 /* --- There and back --- */
 
 static void
-notes_init(struct http_exchange *x, struct smq_notes *notes)
+saved_init(struct http_exchange *x, struct smq_saved *saved)
 {
     struct slice host =
         x->request == NULL ? slice_of(NULL, 0) : http_header(x->request, "host");
-    *notes = (struct smq_notes){
+    *saved = (struct smq_saved){
         .random = x->random,
         .host_size = (uint8_t)(host.size > UINT8_MAX ? 0 : host.size),
         .is_tls = x->request != NULL && x->request->is_tls,
     };
-    bytes_clear(&x->notes);
-    bytes_put(&x->notes, notes, sizeof *notes);
-    bytes_put(&x->notes, host.data, notes->host_size);
+    bytes_clear(&x->saved_state);
+    bytes_put(&x->saved_state, saved, sizeof *saved);
+    bytes_put(&x->saved_state, host.data, saved->host_size);
 }
 
-static struct smq_answer
-answer_of(struct http_exchange *x)
+static struct smq_response_state
+respond_of(struct http_exchange *x)
 {
-    struct smq_answer a = {.x = x, .tools = x->tools};
-    struct slice notes = slice_of(x->notes.data, x->notes.size);
-    memcpy(&a.notes, notes.data, sizeof a.notes);
-    a.host = slice_of(notes.data + sizeof a.notes, a.notes.host_size);
-    a.kept =
-        slice_of(slice_end(a.host), notes.size - sizeof a.notes - a.notes.host_size);
+    struct smq_response_state a = {.x = x, .thread_context = x->state};
+    struct slice saved = slice_of(x->saved_state.data, x->saved_state.size);
+    memcpy(&a.saved, saved.data, sizeof a.saved);
+    a.host = slice_of(saved.data + sizeof a.saved, a.saved.host_size);
+    a.stored =
+        slice_of(slice_end(a.host), saved.size - sizeof a.saved - a.saved.host_size);
     return a;
 }
 
 /* The argument's fault waits for what the core says of the queue. */
-static struct call *
-ask_for_queue(struct smq_ask *a, struct smq_notes *notes)
+static struct api_request *
+request_for_queue(struct smq_request_state *a, struct smq_saved *saved)
 {
-    notes->fault = (uint8_t)a->fault.code;
-    a->x->notes.size = sizeof *notes + notes->host_size;
-    bytes_put_text(&a->x->notes, smq_fault_text(&a->fault));
-    return call_new(CALL_QUEUE_GET, a->x->conn, a->queue, 0);
+    saved->fault = (uint8_t)a->fault.code;
+    a->x->saved_state.size = sizeof *saved + saved->host_size;
+    bytes_put_text(&a->x->saved_state, smq_fault_text(&a->fault));
+    return api_request_new(API_QUEUE_GET, a->x->conn, a->queue, 0);
 }
 
-static struct call *
-make_call(struct smq_ask *a, struct smq_notes *notes)
+static struct api_request *
+make_call(struct smq_request_state *a, struct smq_saved *saved)
 {
-    a->fault.code = a->tools->is_good ? understand(a) : SMQ_INTERNAL;
+    a->fault.code = a->thread_context->is_valid ? understand(a) : SMQ_INTERNAL;
     if (a->fault.code != SMQ_NONE)
         return NULL;
-    struct call *call = operations[a->operation].ask(a);
-    call_set_actor(call, a->key, VIA_SMQ);
-    notes->operation = (uint8_t)a->operation;
-    notes->is_batch = a->is_batch;
-    if (call == NULL && a->fault.code != SMQ_NONE && a->fault.code != SMQ_XML &&
+    struct api_request *api_request = operations[a->operation].request(a);
+    api_request_set_actor(api_request, a->key, VIA_SMQ);
+    saved->operation = (uint8_t)a->operation;
+    saved->is_batch = a->is_batch;
+    if (api_request == NULL && a->fault.code != SMQ_NONE && a->fault.code != SMQ_XML &&
         a->queue.size > 0 && a->operation != SMQ_OP_QUEUE_CREATE)
-        call = ask_for_queue(a, notes);
-    if (call == NULL && a->fault.code == SMQ_NONE)
+        api_request = request_for_queue(a, saved);
+    if (api_request == NULL && a->fault.code == SMQ_NONE)
         a->fault.code = SMQ_INTERNAL; /* no memory */
-    if (call != NULL)
-        call->verdict = a->verdict;
-    return call;
+    if (api_request != NULL)
+        api_request->verdict = a->verdict;
+    return api_request;
 }
 
 /* Room for a long message is not kept. */
 static void
-tidy(struct smq_tools *tools)
+tidy(struct smq_thread_context *thread_context)
 {
-    if (tools->text.capacity > KEPT_BYTES)
-        bytes_fini(&tools->text);
+    if (thread_context->text.capacity > STORED_BYTES)
+        bytes_fini(&thread_context->text);
 }
 
-static struct call *
-ask(struct http_exchange *x)
+static struct api_request *
+request(struct http_exchange *x)
 {
-    struct smq_notes notes;
-    struct smq_ask a = {.x = x, .tools = x->tools};
-    notes_init(x, &notes);
-    struct call *call = make_call(&a, &notes);
-    memcpy(x->notes.data, &notes, sizeof notes);
-    tidy(x->tools);
-    if (call != NULL)
-        return call;
-    struct smq_answer answer = answer_of(x);
+    struct smq_saved saved;
+    struct smq_request_state a = {.x = x, .thread_context = x->state};
+    saved_init(x, &saved);
+    struct api_request *api_request = make_call(&a, &saved);
+    memcpy(x->saved_state.data, &saved, sizeof saved);
+    tidy(x->state);
+    if (api_request != NULL)
+        return api_request;
+    struct smq_response_state answer = respond_of(x);
     smq_reply_fault(&answer, &a.fault);
     return NULL;
 }
 
 static void
-answer(struct http_exchange *x, struct call *call)
+respond(struct http_exchange *x, struct api_request *api_request)
 {
-    struct smq_answer a = answer_of(x);
-    struct smq_fault fault = smq_fault_of(call->code);
-    if (a.notes.fault != 0 && fault.code == SMQ_NONE) {
-        size_t size = a.kept.size < sizeof fault.text ? a.kept.size : 0;
-        fault.code = (enum smq_code)a.notes.fault;
-        memcpy(fault.text, a.kept.data, size);
+    struct smq_response_state a = respond_of(x);
+    struct smq_fault fault = smq_fault_of(api_request->code);
+    if (a.saved.fault != 0 && fault.code == SMQ_NONE) {
+        size_t size = a.stored.size < sizeof fault.text ? a.stored.size : 0;
+        fault.code = (enum smq_code)a.saved.fault;
+        memcpy(fault.text, a.stored.data, size);
     }
     bool is_done =
-        fault.code == SMQ_NO_QUEUE && a.notes.operation == SMQ_OP_QUEUE_DELETE;
+        fault.code == SMQ_NO_QUEUE && a.saved.operation == SMQ_OP_QUEUE_DELETE;
     if (fault.code == SMQ_NONE || is_done)
-        operations[a.notes.operation].answer(&a, call);
+        operations[a.saved.operation].respond(&a, api_request);
     else
         smq_reply_fault(&a, &fault);
-    tidy(x->tools);
+    tidy(x->state);
 }
 
 static void
 refuse(struct http_exchange *x)
 {
     unsigned status = x->response.status;
-    struct smq_notes notes;
-    if (x->notes.size < sizeof notes)
-        notes_init(x, &notes);
-    struct smq_answer a = answer_of(x);
+    struct smq_saved saved;
+    if (x->saved_state.size < sizeof saved)
+        saved_init(x, &saved);
+    struct smq_response_state a = respond_of(x);
     struct smq_fault fault = {.code = status >= 500 ? SMQ_INTERNAL : SMQ_REQUEST};
     smq_reply_fault(&a, &fault);
     x->response.status = status;
 }
 
 static void *
-tools_new(void)
+thread_context_new(void)
 {
-    struct smq_tools *tools = mem_calloc(1, sizeof *tools);
-    tools->is_good = hasher_init(&tools->hasher);
-    return tools;
+    struct smq_thread_context *thread_context = mem_calloc(1, sizeof *thread_context);
+    thread_context->is_valid = hasher_init(&thread_context->hasher);
+    return thread_context;
 }
 
 static void
-tools_free(void *context)
+thread_context_free(void *context)
 {
-    struct smq_tools *tools = context;
-    hasher_fini(&tools->hasher);
-    bytes_fini(&tools->text);
-    bytes_fini(&tools->query);
-    mem_free(tools);
+    struct smq_thread_context *thread_context = context;
+    hasher_fini(&thread_context->hasher);
+    bytes_fini(&thread_context->text);
+    bytes_fini(&thread_context->query);
+    mem_free(thread_context);
 }
 
-const struct http_door http_door_smq = {
+const struct http_handler http_handler_smq = {
     .name = "smq",
-    .tools_new = tools_new,
-    .tools_free = tools_free,
+    .state_new = thread_context_new,
+    .state_free = thread_context_free,
     .is_for = is_for,
-    .ask = ask,
-    .answer = answer,
+    .build_request = request,
+    .build_response = respond,
     .refuse = refuse,
 };

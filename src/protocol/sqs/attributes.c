@@ -126,7 +126,7 @@ attributes_check(struct sqs_attributes *set)
         if (slice_equal(set->items[i - 1].name, set->items[i].name))
             return sqs_refuse(FAULT_PARAMETER,
                               "Two message attributes have the same name.");
-    return sqs_fine();
+    return sqs_no_error();
 }
 
 static bool
@@ -181,7 +181,7 @@ attributes_put(const struct sqs_attributes *set, struct bytes *out)
         const struct sqs_attribute *a = &set->items[i];
         put_sized(out, a->name);
         put_sized(out, a->type);
-        bytes_put_u8(out, is_binary(a) ? KEPT_BINARY : KEPT_TEXT);
+        bytes_put_u8(out, is_binary(a) ? SQS_BLOCK_BINARY : SQS_BLOCK_TEXT);
         if (!is_binary(a)) {
             put_sized(out, a->text);
             continue;
@@ -202,7 +202,7 @@ attributes_put_converted(const struct content *content, struct bytes *out)
             continue;
         put_sized(out, a->name);
         put_sized(out, slice_from_text(is_text ? type : "Binary"));
-        bytes_put_u8(out, is_text ? KEPT_TEXT : KEPT_BINARY);
+        bytes_put_u8(out, is_text ? SQS_BLOCK_TEXT : SQS_BLOCK_BINARY);
         put_sized(out, a->value);
     }
 }

@@ -25,7 +25,7 @@ struct sqs_error
 batch_check(const struct sqs_input *in)
 {
     if (!sqs_action_is_batch(in->action))
-        return sqs_fine();
+        return sqs_no_error();
     if (in->has_more_entries)
         return sqs_refuse(FAULT_BATCH_COUNT, NULL);
     if (in->entry_count == 0)
@@ -37,11 +37,13 @@ batch_check(const struct sqs_input *in)
             if (slice_equal(in->entries[i]->id, in->entries[j]->id))
                 return sqs_refuse(FAULT_BATCH_IDS, NULL);
     }
-    return sqs_fine();
+    return sqs_no_error();
 }
 
 void
-batch_note(struct asking *a, struct entry_note *note, const struct sqs_entry *e)
+batch_save_entry(struct request_state *a,
+                 struct saved_entry *note,
+                 const struct sqs_entry *e)
 {
     if (sqs_action_is_batch(a->in->action)) {
         note->id_size = (uint8_t)e->id.size;
@@ -50,41 +52,41 @@ batch_note(struct asking *a, struct entry_note *note, const struct sqs_entry *e)
     bytes_put(&a->more, note, sizeof *note);
 }
 
-struct sqs_ask
-batch_ask(struct asking *a, struct call *call, uint8_t count)
+struct sqs_request_result
+batch_request(struct request_state *a, struct api_request *api_request, uint8_t count)
 {
-    struct entry_note note;
-    call->entries = count;
+    struct saved_entry note;
+    api_request->entries = count;
     if (count > 0)
-        return sqs_ask_call(call);
-    parcel_free(&call->parcel);
+        return sqs_request_ok(api_request);
+    rpc_free(&api_request->rpc);
     if (sqs_action_is_batch(a->in->action))
-        return (struct sqs_ask){sqs_fine(), NULL};
+        return (struct sqs_request_result){sqs_no_error(), NULL};
     memcpy(&note, a->more.data, sizeof(note));
-    return (struct sqs_ask){note.error, NULL};
+    return (struct sqs_request_result){note.error, NULL};
 }
 
 static bool
-is_send(const struct answering *b)
+is_send(const struct response_state *b)
 {
-    return b->notes.action == SQS_SEND_MESSAGE ||
-           b->notes.action == SQS_SEND_MESSAGE_BATCH;
+    return b->saved.action == SQS_SEND_MESSAGE ||
+           b->saved.action == SQS_SEND_MESSAGE_BATCH;
 }
 
 static bool
-is_delete(const struct answering *b)
+is_delete(const struct response_state *b)
 {
-    return b->notes.action == SQS_DELETE_MESSAGE ||
-           b->notes.action == SQS_DELETE_MESSAGE_BATCH;
+    return b->saved.action == SQS_DELETE_MESSAGE ||
+           b->saved.action == SQS_DELETE_MESSAGE_BATCH;
 }
 
 /* Returns the error for one entry's result. Deleting a message that no longer exists
  * succeeds, but a delete that leaves the message in place must fail. */
 static struct sqs_error
-error_of_result(const struct answering *b, uint16_t code)
+error_of_result(const struct response_state *b, uint16_t code)
 {
     if (is_delete(b) && code == FAILURE_GONE)
-        return sqs_fine();
+        return sqs_no_error();
     if (is_delete(b) && code == FAILURE_NO_LEASE)
         return sqs_refuse(
             FAULT_PARAMETER,
@@ -95,13 +97,13 @@ error_of_result(const struct answering *b, uint16_t code)
 }
 
 static void
-put_sent(struct answering *b,
-         const struct entry_note *note,
-         const struct call *call,
+put_sent(struct response_state *b,
+         const struct saved_entry *note,
+         const struct api_request *api_request,
          size_t at)
 {
     char id[UUID_TEXT_SIZE];
-    uuid_format(&call->results[at].id, id);
+    uuid_format(&api_request->results[at].id, id);
     output_text(&b->out, "MessageId", slice_of(id, sizeof(id)));
     output_hex(&b->out, "MD5OfMessageBody", slice_of(note->body_md5, MD5_BYTES));
     if (note->has_attributes)
@@ -110,12 +112,12 @@ put_sent(struct answering *b,
     if (note->has_system)
         output_hex(&b->out, "MD5OfMessageSystemAttributes",
                    slice_of(note->system_md5, MD5_BYTES));
-    if (b->is_fifo && call->results[at].sequence != 0)
-        sqs_put_sequence(&b->out, NULL, call->results[at].sequence);
+    if (b->is_fifo && api_request->results[at].sequence != 0)
+        sqs_put_sequence(&b->out, NULL, api_request->results[at].sequence);
 }
 
 static void
-put_failed(struct answering *b, struct sqs_error error)
+put_failed(struct response_state *b, struct sqs_error error)
 {
     const struct fault_info *info = fault_info(error.fault);
     output_string(&b->out, "Code", info->code);
@@ -125,30 +127,30 @@ put_failed(struct answering *b, struct sqs_error error)
 
 /* The entries that went well, or the others. A list without any is left out. */
 static void
-put_list(struct answering *b, const struct call *call, bool is_good)
+put_list(struct response_state *b, const struct api_request *api_request, bool is_valid)
 {
     char item[ENTRY_NAME_BYTES] = "BatchResultErrorEntry";
-    struct entry_note note;
+    struct saved_entry note;
     size_t at = 0; /* in the call */
     size_t count = 0;
-    if (is_good)
-        snprintf(item, sizeof(item), "%sResultEntry", sqs_action_name(b->notes.action));
+    if (is_valid)
+        snprintf(item, sizeof(item), "%sResultEntry", sqs_action_name(b->saved.action));
     for (size_t i = 0; i < b->more.size / sizeof(note); i++) {
         memcpy(&note, b->more.data + i * sizeof(note), sizeof(note));
         struct sqs_error error = note.error;
         size_t mine = at;
         if (error.fault == FAULT_NONE)
-            error = error_of_result(b, call->results[at++].code);
-        if ((error.fault == FAULT_NONE) != is_good)
+            error = error_of_result(b, api_request->results[at++].code);
+        if ((error.fault == FAULT_NONE) != is_valid)
             continue;
         if (count++ == 0)
-            output_list_begin(&b->out, is_good ? "Successful" : "Failed");
+            output_list_begin(&b->out, is_valid ? "Successful" : "Failed");
         output_item_begin(&b->out, item);
         output_text(&b->out, "Id", slice_of(note.id, note.id_size));
-        if (!is_good)
+        if (!is_valid)
             put_failed(b, error);
         else if (is_send(b))
-            put_sent(b, &note, call, mine);
+            put_sent(b, &note, api_request, mine);
         output_item_end(&b->out, item);
     }
     if (count > 0)
@@ -156,21 +158,21 @@ put_list(struct answering *b, const struct call *call, bool is_good)
 }
 
 struct sqs_error
-batch_answer(struct answering *b, struct call *call)
+batch_respond(struct response_state *b, struct api_request *api_request)
 {
-    struct entry_note note;
-    if (call != NULL && call->code != 0)
-        return fault_of_code(call->code);
-    if (sqs_action_is_batch(b->notes.action)) {
-        put_list(b, call, true);
-        put_list(b, call, false);
-        return sqs_fine();
+    struct saved_entry note;
+    if (api_request != NULL && api_request->code != 0)
+        return fault_of_code(api_request->code);
+    if (sqs_action_is_batch(b->saved.action)) {
+        put_list(b, api_request, true);
+        put_list(b, api_request, false);
+        return sqs_no_error();
     }
-    assert(call != NULL && b->more.size == sizeof(note));
-    struct sqs_error error = error_of_result(b, call->results[0].code);
+    assert(api_request != NULL && b->more.size == sizeof(note));
+    struct sqs_error error = error_of_result(b, api_request->results[0].code);
     if (error.fault != FAULT_NONE || !is_send(b))
         return error;
     memcpy(&note, b->more.data, sizeof(note));
-    put_sent(b, &note, call, 0);
-    return sqs_fine();
+    put_sent(b, &note, api_request, 0);
+    return sqs_no_error();
 }

@@ -134,7 +134,7 @@ put_value(struct slice value, struct bytes *out)
 static bool
 put_header(const struct http_request *r, struct slice name, struct bytes *out)
 {
-    bool is_there = false;
+    bool is_present = false;
     bytes_put_slice(out, name);
     for (size_t i = 0; i < r->header_count; i++) {
         const struct http_header *h = &r->headers[i];
@@ -142,12 +142,12 @@ put_header(const struct http_request *r, struct slice name, struct bytes *out)
             strncasecmp((const char *)h->name.data, (const char *)name.data,
                         name.size) != 0)
             continue;
-        bytes_put_u8(out, is_there ? ',' : ':');
+        bytes_put_u8(out, is_present ? ',' : ':');
         put_value(h->value, out);
-        is_there = true;
+        is_present = true;
     }
     bytes_put_u8(out, '\n');
-    return is_there;
+    return is_present;
 }
 
 /* Who could change these on the way would make another request of it. */
@@ -155,7 +155,7 @@ static bool
 must_be_signed(const char *name, const struct http_request *r)
 {
     for (size_t i = 0; i < r->header_count; i++)
-        if (head_is_same_word(r->headers[i].name, name))
+        if (header_token_equal(r->headers[i].name, name))
             return true;
     return false;
 }
@@ -172,10 +172,10 @@ put_headers(const struct http_request *r, struct slice names, struct bytes *out)
         struct slice name = slice_of(names.data, size);
         /* More than the head itself has: one of them stands here again and again. */
         if (size == 0 || !put_header(r, name, out) ||
-            out->size - begin > LIMIT_HTTP_HEAD_BYTES)
+            out->size - begin > LIMIT_HTTP_HEADER_BYTES)
             return false;
-        has_host = has_host || head_is_same_word(name, "host");
-        has_target = has_target || head_is_same_word(name, "x-amz-target");
+        has_host = has_host || header_token_equal(name, "host");
+        has_target = has_target || header_token_equal(name, "x-amz-target");
         names = end == NULL ? slice_of(slice_end(names), 0)
                             : slice_of(end + 1, names.size - size - 1);
     }
@@ -201,5 +201,5 @@ canonical_put(const struct http_request *r,
     bytes_put_u8(out, '\n');
     bytes_put_slice(out, signed_headers);
     bytes_put_u8(out, '\n');
-    return sqs_fine();
+    return sqs_no_error();
 }

@@ -80,7 +80,7 @@ fault_of_kind(enum failure_kind kind)
 {
     switch (kind) {
     case FAILURE_KIND_DONE:
-        return sqs_fine();
+        return sqs_no_error();
     case FAILURE_KIND_FULL:
         return sqs_refuse(FAULT_THROTTLED, NULL);
     case FAILURE_KIND_SERVER:
@@ -100,7 +100,7 @@ fault_of_code(uint16_t code)
 {
     switch (code) {
     case 0:
-        return sqs_fine();
+        return sqs_no_error();
     case FAILURE_NO_QUEUE:
         return sqs_refuse(FAULT_NO_QUEUE, NULL);
     case FAILURE_QUEUE_DIFFERS:
@@ -119,9 +119,9 @@ fault_of_code(uint16_t code)
                           "The message is longer than the queue's MaximumMessageSize.");
     case FAILURE_REQUEST_SIZE:
         return sqs_refuse(FAULT_PARAMETER, failure_text(code));
-    case FAILURE_NO_RUN:
+    case FAILURE_NO_TASK:
         return sqs_refuse(FAULT_NO_RESOURCE, NULL);
-    case FAILURE_RUNS:
+    case FAILURE_TASK_RUNNING:
         return sqs_refuse(FAULT_PARAMETER,
                           "A message move task from this queue is running already.");
     case FAILURE_NO_DEDUP:
@@ -139,7 +139,7 @@ fault_of_code(uint16_t code)
         return sqs_refuse(FAULT_UNSUPPORTED, failure_text(code));
     case FAILURE_DAY_LIMIT:
         return sqs_refuse(FAULT_OVER_LIMIT, failure_text(code));
-    case FAILURE_DLQ_RIGHT:
+    case FAILURE_DLQ_PERMISSION:
         return sqs_refuse(FAULT_DENIED, failure_text(code));
     case FAILURE_LABELS:
         return sqs_refuse(FAULT_PARAMETER, failure_text(code));

@@ -64,7 +64,7 @@ sqs_refuse(enum sqs_fault fault, const char *text)
 }
 
 static inline struct sqs_error
-sqs_fine(void)
+sqs_no_error(void)
 {
     return (struct sqs_error){FAULT_NONE, 0};
 }

@@ -18,7 +18,7 @@ check_of(const uint8_t *bytes, struct slice queue)
 }
 
 void
-handle_format(const struct call_handle *handle,
+handle_format(const struct api_receipt_handle *handle,
               struct slice queue,
               uint8_t out[HANDLE_TEXT_BYTES])
 {
@@ -32,7 +32,7 @@ handle_format(const struct call_handle *handle,
 }
 
 enum status
-handle_parse(struct slice text, struct slice queue, struct call_handle *ret)
+handle_parse(struct slice text, struct slice queue, struct api_receipt_handle *ret)
 {
     uint8_t plain[HANDLE_TEXT_BYTES];
     uint8_t room[HANDLE_BYTES];

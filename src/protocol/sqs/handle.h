@@ -10,12 +10,13 @@
 
 #define HANDLE_TEXT_BYTES 32
 
-void handle_format(const struct call_handle *handle,
+void handle_format(const struct api_receipt_handle *handle,
                    struct slice queue,
                    uint8_t out[HANDLE_TEXT_BYTES]);
 /* ST_INVALID: it was never given for a message of this queue. */
-enum status
-handle_parse(struct slice text, struct slice queue, struct call_handle *ret) MUST_USE;
+enum status handle_parse(struct slice text,
+                         struct slice queue,
+                         struct api_receipt_handle *ret) MUST_USE;
 
 /* A move task's: its id and, after a colon, the queue that it empties. */
 void task_format(const struct uuid *id, const char *queue, struct bytes *out);

@@ -7,7 +7,7 @@
 #include <string.h>
 
 /* More than this is not kept from one request to the next. */
-#define ROOM_KEPT_BYTES (256u << 10)
+#define ROOM_STORED_BYTES (256u << 10)
 
 #define ACTION(text, is_batch)                                                         \
     {                                                                                  \
@@ -100,7 +100,7 @@ input_find_action(struct sqs_input *in, struct slice name)
            !slice_equal(name, slice_of(actions[i].name, actions[i].name_size)))
         i++;
     in->action = (enum sqs_action)i;
-    return i < SQS_ACTION_COUNT ? sqs_fine() : sqs_refuse(FAULT_ACTION, NULL);
+    return i < SQS_ACTION_COUNT ? sqs_no_error() : sqs_refuse(FAULT_ACTION, NULL);
 }
 
 const struct member *
@@ -115,7 +115,7 @@ member_find(struct slice name, bool is_numbered)
 }
 
 void *
-member_place(const struct member *m, struct sqs_input *in, struct sqs_entry *e)
+member_address(const struct member *m, struct sqs_input *in, struct sqs_entry *e)
 {
     return (char *)(m->is_of_entry ? (void *)e : (void *)in) + m->to;
 }
@@ -132,13 +132,13 @@ begin_entry(struct sqs_entry *e, uint64_t number)
 void
 input_begin(struct sqs_input *in, size_t room_bytes)
 {
-    struct bytes room = in->room;
-    if (room.capacity > ROOM_KEPT_BYTES)
+    struct bytes room = in->buffer;
+    if (room.capacity > ROOM_STORED_BYTES)
         bytes_fini(&room);
     bytes_clear(&room);
     bytes_reserve(&room, room_bytes);
     memset(in, 0, offsetof(struct sqs_input, names));
-    in->room = room;
+    in->buffer = room;
     in->names.count = in->message_names.count = 0;
     in->attribute_count = in->entry_count = 0;
     in->has_more_entries = false;
@@ -148,7 +148,7 @@ input_begin(struct sqs_input *in, size_t room_bytes)
 void
 input_fini(struct sqs_input *in)
 {
-    bytes_fini(&in->room);
+    bytes_fini(&in->buffer);
 }
 
 struct sqs_entry *
@@ -174,12 +174,12 @@ input_entry(struct sqs_input *in, uint64_t number)
 
 /* The one with this number among count, or a new one after them; NULL: no room. */
 static struct sqs_attribute *
-find_or_add(struct sqs_attribute *items, uint8_t *count, unsigned most, uint64_t number)
+find_or_add(struct sqs_attribute *items, uint8_t *count, unsigned max, uint64_t number)
 {
     for (unsigned i = *count; i > 0; i--) /* its other parts came just before */
         if (items[i - 1].number == number)
             return &items[i - 1];
-    if (*count == most)
+    if (*count == max)
         return NULL;
     items[*count] = (struct sqs_attribute){.number = number};
     return &items[(*count)++];

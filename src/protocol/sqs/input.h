@@ -43,7 +43,7 @@ enum sqs_action {
 
 struct sqs_number {
     int64_t value;
-    bool is_there;
+    bool is_present;
 };
 
 struct sqs_attribute {
@@ -100,7 +100,7 @@ struct sqs_input {
     bool has_more_entries; /* than SQS_ENTRIES */
     struct sqs_entry *entries[SQS_ENTRIES];
     struct sqs_entry pool[SQS_ENTRIES + 1]; /* what entries are; the last: the call's */
-    struct bytes room;                      /* texts that had to be decoded */
+    struct bytes buffer;                    /* texts that had to be decoded */
 };
 
 /* About 30 KiB, all zero at first: one a thread. Reading empties it before. */

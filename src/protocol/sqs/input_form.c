@@ -8,9 +8,9 @@
 
 #include <string.h>
 
-#define ENTRY_NAME  "BatchRequestEntry"
-#define ITEMS_MOST  2048
-#define NUMBER_MOST (UINT64_MAX / 16)
+#define ENTRY_NAME "BatchRequestEntry"
+#define ITEMS_MAX  2048
+#define NUMBER_MAX (UINT64_MAX / 16)
 
 /* Up to the next dot, which goes with it. */
 static struct slice
@@ -35,7 +35,7 @@ read_index(struct slice text, uint64_t *ret_number)
 {
     uint64_t number = 0;
     for (size_t i = 0; i < text.size; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9' || number > NUMBER_MOST)
+        if (text.data[i] < '0' || text.data[i] > '9' || number > NUMBER_MAX)
             return false;
         number = number * 10 + (uint64_t)(text.data[i] - '0');
     }
@@ -46,7 +46,7 @@ read_index(struct slice text, uint64_t *ret_number)
 static void
 read_number(struct slice text, struct sqs_number *to)
 {
-    to->is_there = true;
+    to->is_present = true;
     if (json_plain_integer(text, &to->value) != ST_OK)
         to->value = SQS_NO_NUMBER;
 }
@@ -59,10 +59,10 @@ put_value(struct sqs_input *in,
           struct slice value)
 {
     if (m->kind == MEMBER_NUMBER)
-        read_number(value, member_place(m, in, e));
+        read_number(value, member_address(m, in, e));
     else if (m->kind == MEMBER_TEXT || m->kind == MEMBER_BODY ||
              m->kind == MEMBER_QUEUE)
-        *(struct slice *)member_place(m, in, e) = value;
+        *(struct slice *)member_address(m, in, e) = value;
 }
 
 /* part: what stands after the attribute's number. */
@@ -92,7 +92,7 @@ put_numbered(struct sqs_input *in,
     uint64_t number;
     if (!read_index(next_part(&rest), &number))
         return;
-    void *to = member_place(m, in, e);
+    void *to = member_address(m, in, e);
     if (m->kind == MEMBER_NAMES)
         input_add_name(to, value);
     else if (m->kind == MEMBER_QUEUE_ATTRIBUTES)
@@ -105,18 +105,18 @@ static void
 put_item(struct sqs_input *in, struct slice name, struct slice value)
 {
     struct sqs_entry *e = &in->pool[SQS_ENTRIES];
-    struct slice head = next_part(&name);
+    struct slice header = next_part(&name);
     size_t size = sizeof(ENTRY_NAME) - 1;
     bool is_of_batch =
-        head.size > size && memcmp(slice_end(head) - size, ENTRY_NAME, size) == 0;
+        header.size > size && memcmp(slice_end(header) - size, ENTRY_NAME, size) == 0;
     if (is_of_batch) {
         uint64_t number;
         if (!read_index(next_part(&name), &number))
             return;
         e = input_entry(in, number);
-        head = next_part(&name);
+        header = next_part(&name);
     }
-    const struct member *m = member_find(head, name.size > 0);
+    const struct member *m = member_find(header, name.size > 0);
     if (m == NULL || e == NULL || (is_of_batch && !m->is_of_entry))
         return;
     if (name.size > 0)
@@ -132,10 +132,10 @@ decode(struct sqs_input *in, struct slice *text)
     if (text->size == 0 || (memchr(text->data, '%', text->size) == NULL &&
                             memchr(text->data, '+', text->size) == NULL))
         return utf8_is_valid(*text);
-    size_t begin = in->room.size;
-    if (http_decode(*text, true, &in->room) != ST_OK)
+    size_t begin = in->buffer.size;
+    if (http_decode(*text, true, &in->buffer) != ST_OK)
         return false;
-    *text = slice_of(in->room.data + begin, in->room.size - begin);
+    *text = slice_of(in->buffer.data + begin, in->buffer.size - begin);
     return utf8_is_valid(*text);
 }
 
@@ -144,7 +144,7 @@ read_items(struct sqs_input *in, struct slice rest, struct slice *action)
 {
     struct slice name, value;
     for (int count = 0; http_next_item(&rest, &name, &value); count++) {
-        if (count == ITEMS_MOST)
+        if (count == ITEMS_MAX)
             return sqs_refuse(FAULT_PARAMETER, "There are too many parameters.");
         if (!decode(in, &name) || !decode(in, &value))
             return sqs_refuse(FAULT_PARAMETER,
@@ -154,7 +154,7 @@ read_items(struct sqs_input *in, struct slice rest, struct slice *action)
         else
             put_item(in, name, value);
     }
-    return sqs_fine();
+    return sqs_no_error();
 }
 
 struct sqs_error
@@ -175,5 +175,5 @@ input_read_form(struct sqs_input *in, const struct http_request *r)
             return sqs_refuse(FAULT_NO_QUEUE, NULL);
     }
     input_end(in);
-    return sqs_fine();
+    return sqs_no_error();
 }

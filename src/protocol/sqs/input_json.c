@@ -25,9 +25,9 @@ plain(struct sqs_input *in, struct slice raw, bool has_escape)
 {
     if (!has_escape)
         return raw;
-    size_t begin = in->room.size;
-    json_unescape_loosely(raw, &in->room);
-    return slice_of(in->room.data + begin, in->room.size - begin);
+    size_t begin = in->buffer.size;
+    json_unescape_loosely(raw, &in->buffer);
+    return slice_of(in->buffer.data + begin, in->buffer.size - begin);
 }
 
 static struct slice
@@ -47,8 +47,8 @@ read_number(const struct json_item *item, struct sqs_number *to)
 {
     if (item->type != JSON_NUMBER)
         return false;
-    to->is_there = true;
-    enum status status = json_whole(item->raw, &to->value);
+    to->is_present = true;
+    enum status status = json_integer(item->raw, &to->value);
     if (status != ST_OK)
         to->value = SQS_NO_NUMBER;
     return status != ST_INVALID; /* a fraction is no integer */
@@ -136,7 +136,7 @@ read_member(struct json_input *j,
             const struct json_item *item,
             struct sqs_entry *e)
 {
-    void *to = member_place(m, j->in, e);
+    void *to = member_address(m, j->in, e);
     switch (m->kind) {
     case MEMBER_NUMBER:
         return read_number(item, to);
@@ -226,5 +226,5 @@ input_read_json(struct sqs_input *in, const struct http_request *r)
     if (!utf8_is_valid(r->body) || !read_request(&j))
         return sqs_refuse(FAULT_SERIALIZATION, NULL);
     input_end(in);
-    return sqs_fine();
+    return sqs_no_error();
 }

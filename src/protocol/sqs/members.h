@@ -27,7 +27,7 @@ struct member {
  * number, which is JSON's without the final s (AttributeName.1, AttributeNames). */
 const struct member *member_find(struct slice name, bool is_numbered);
 /* Where the value goes: in the entry, or in the input. */
-void *member_place(const struct member *m, struct sqs_input *in, struct sqs_entry *e);
+void *member_address(const struct member *m, struct sqs_input *in, struct sqs_entry *e);
 
 /* An empty input whose room has room_bytes. */
 void input_begin(struct sqs_input *in, size_t room_bytes);

@@ -6,88 +6,91 @@
 
 #include <string.h>
 
-#define RATE_MOST 500
+#define RATE_MAX 500
 
-struct sqs_ask
-move_start_ask(struct asking *a)
+struct sqs_request_result
+move_start_request(struct request_state *a)
 {
     const struct sqs_input *in = a->in;
     struct slice target = sqs_arn_queue(in->destination);
-    if (!sqs_is_in_range(in->rate, 1, RATE_MOST))
-        return sqs_ask_refuse(FAULT_PARAMETER,
-                              "MaxNumberOfMessagesPerSecond is 1 to 500.");
-    if (target.size > CALL_NAME_BYTES ||
+    if (!sqs_is_in_range(in->rate, 1, RATE_MAX))
+        return sqs_request_refuse(FAULT_PARAMETER,
+                                  "MaxNumberOfMessagesPerSecond is 1 to 500.");
+    if (target.size > API_NAME_BYTES ||
         (in->destination.data != NULL && target.size == 0))
-        return sqs_ask_refuse(FAULT_NO_RESOURCE, NULL);
-    if (target.size > 0 &&
-        (access_rights(a->signer.key, target) & (ACCESS_PUBLISH | ACCESS_MANAGE)) == 0)
-        return sqs_ask_refuse(FAULT_DENIED, NULL);
+        return sqs_request_refuse(FAULT_NO_RESOURCE, NULL);
+    if (target.size > 0 && (access_permissions(a->signer.key, target) &
+                            (ACCESS_PUBLISH | ACCESS_MANAGE)) == 0)
+        return sqs_request_refuse(FAULT_DENIED, NULL);
     if (target.size > 0 &&
         (sqs_is_fifo(target) != a->is_fifo || slice_equal(target, a->queue)))
-        return sqs_ask_refuse(
+        return sqs_request_refuse(
             FAULT_PARAMETER,
             "The destination is another queue, and FIFO if and only if the source is.");
-    struct call *call = call_new(CALL_MOVE_START, a->x->conn, a->queue, 0);
-    if (call == NULL)
-        return sqs_ask_call(NULL);
-    call->rate = in->rate.is_there ? (uint32_t)in->rate.value : 0;
-    call->target_size = (uint8_t)target.size;
+    struct api_request *api_request =
+        api_request_new(API_MOVE_START, a->x->conn, a->queue, 0);
+    if (api_request == NULL)
+        return sqs_request_ok(NULL);
+    api_request->rate = in->rate.is_present ? (uint32_t)in->rate.value : 0;
+    api_request->target_size = (uint8_t)target.size;
     if (target.size > 0)
-        memcpy(call->target, target.data, target.size);
-    return sqs_ask_call(call);
+        memcpy(api_request->target, target.data, target.size);
+    return sqs_request_ok(api_request);
 }
 
-struct sqs_ask
-move_list_ask(struct asking *a)
+struct sqs_request_result
+move_list_request(struct request_state *a)
 {
-    struct sqs_number most = a->in->max_results;
-    if (!sqs_is_in_range(most, 1, CALL_RUNS))
-        return sqs_ask_refuse(FAULT_PARAMETER, "MaxResults is 1 to 10.");
-    struct call *call = call_new(CALL_MOVE_LIST, a->x->conn, a->queue, 0);
-    if (call != NULL)
-        call->count = most.is_there ? (uint32_t)most.value : 1;
-    return sqs_ask_call(call);
+    struct sqs_number max = a->in->max_results;
+    if (!sqs_is_in_range(max, 1, API_TASKS))
+        return sqs_request_refuse(FAULT_PARAMETER, "MaxResults is 1 to 10.");
+    struct api_request *api_request =
+        api_request_new(API_MOVE_LIST, a->x->conn, a->queue, 0);
+    if (api_request != NULL)
+        api_request->count = max.is_present ? (uint32_t)max.value : 1;
+    return sqs_request_ok(api_request);
 }
 
-struct sqs_ask
-move_cancel_ask(struct asking *a)
+struct sqs_request_result
+move_cancel_request(struct request_state *a)
 {
     struct uuid id;
     struct slice queue;
     if (task_parse(a->in->task, &id, &queue) != ST_OK)
-        return sqs_ask_refuse(FAULT_PARAMETER, "This is no TaskHandle.");
-    struct call *call = call_new(CALL_MOVE_CANCEL, a->x->conn, a->queue, 0);
-    if (call != NULL)
-        call->run = id;
-    return sqs_ask_call(call);
+        return sqs_request_refuse(FAULT_PARAMETER, "This is no TaskHandle.");
+    struct api_request *api_request =
+        api_request_new(API_MOVE_CANCEL, a->x->conn, a->queue, 0);
+    if (api_request != NULL)
+        api_request->task = id;
+    return sqs_request_ok(api_request);
 }
 
 static void
-put_arn(struct answering *b, const char *name, const char *queue)
+put_arn(struct response_state *b, const char *name, const char *queue)
 {
-    struct bytes *text = &b->tools->scratch;
+    struct bytes *text = &b->thread_context->scratch;
     bytes_clear(text);
     sqs_put_arn(b, slice_from_text(queue), text);
     output_text(&b->out, name, slice_of(text->data, text->size));
 }
 
 static void
-put_handle(struct answering *b, const char *source, const struct queue_run *run)
+put_handle(struct response_state *b, const char *source, const struct queue_task *task)
 {
-    struct bytes *text = &b->tools->scratch;
+    struct bytes *text = &b->thread_context->scratch;
     bytes_clear(text);
-    task_format(&run->id, source, text);
+    task_format(&task->id, source, text);
     output_text(&b->out, "TaskHandle", slice_of(text->data, text->size));
 }
 
 static const char *
-state_name(enum run_state state)
+state_name(enum task_state state)
 {
     static const char *const names[] = {
-        [RUN_RUNNING] = "RUNNING",
-        [RUN_FINISHED] = "COMPLETED",
-        [RUN_CANCELLED] = "CANCELLED",
-        [RUN_FAILED] = "FAILED",
+        [TASK_RUNNING] = "RUNNING",
+        [TASK_FINISHED] = "COMPLETED",
+        [TASK_CANCELLED] = "CANCELLED",
+        [TASK_FAILED] = "FAILED",
     };
     return names[state];
 }
@@ -98,28 +101,28 @@ failure_reason(uint16_t failure)
 {
     if (failure == FAILURE_NO_TARGET)
         return fault_info(FAULT_NO_QUEUE)->code;
-    return failure == FAILURE_NO_ORIGIN ? "CouldNotDetermineMessageSource"
-                                        : failure_text(failure);
+    return failure == FAILURE_NO_SOURCE_QUEUE ? "CouldNotDetermineMessageSource"
+                                              : failure_text(failure);
 }
 
 static void
-put_run(struct answering *b, const char *source, const struct queue_run *run)
+put_run(struct response_state *b, const char *source, const struct queue_task *task)
 {
     struct sqs_output *o = &b->out;
     output_item_begin(o, "Result");
-    if (run->state == RUN_RUNNING)
-        put_handle(b, source, run);
-    output_string(o, "Status", state_name(run->state));
+    if (task->state == TASK_RUNNING)
+        put_handle(b, source, task);
+    output_string(o, "Status", state_name(task->state));
     put_arn(b, "SourceArn", source);
-    if (run->target_name[0] != '\0')
-        put_arn(b, "DestinationArn", run->target_name);
-    if (run->rate > 0)
-        output_number(o, "MaxNumberOfMessagesPerSecond", run->rate);
-    output_number(o, "ApproximateNumberOfMessagesMoved", run->moved);
-    output_number(o, "ApproximateNumberOfMessagesToMove", run->total);
-    if (run->state == RUN_FAILED)
-        output_string(o, "FailureReason", failure_reason(run->failure));
-    output_number(o, "StartedTimestamp", run->started_ms);
+    if (task->target_name[0] != '\0')
+        put_arn(b, "DestinationArn", task->target_name);
+    if (task->rate > 0)
+        output_number(o, "MaxNumberOfMessagesPerSecond", task->rate);
+    output_number(o, "ApproximateNumberOfMessagesMoved", task->moved);
+    output_number(o, "ApproximateNumberOfMessagesToMove", task->total);
+    if (task->state == TASK_FAILED)
+        output_string(o, "FailureReason", failure_reason(task->failure));
+    output_number(o, "StartedTimestamp", task->started_ms);
     output_item_end(o, "Result");
 }
 
@@ -133,21 +136,22 @@ error_of(uint16_t code)
 }
 
 struct sqs_error
-move_answer(struct answering *b, struct call *call)
+move_respond(struct response_state *b, struct api_request *api_request)
 {
-    struct sqs_error error = error_of(call->code);
-    if (error.fault != FAULT_NONE || call->run_count == 0)
+    struct sqs_error error = error_of(api_request->code);
+    if (error.fault != FAULT_NONE || api_request->task_count == 0)
         return error;
-    char source[CALL_NAME_BYTES + 1] = "";
-    memcpy(source, call->queue, call->queue_size);
-    if (call->verb == CALL_MOVE_START) {
-        put_handle(b, source, &call->runs[0]);
-    } else if (call->verb == CALL_MOVE_CANCEL) {
-        output_number(&b->out, "ApproximateNumberOfMessagesMoved", call->runs[0].moved);
+    char source[API_NAME_BYTES + 1] = "";
+    memcpy(source, api_request->queue, api_request->queue_size);
+    if (api_request->operation == API_MOVE_START) {
+        put_handle(b, source, &api_request->tasks[0]);
+    } else if (api_request->operation == API_MOVE_CANCEL) {
+        output_number(&b->out, "ApproximateNumberOfMessagesMoved",
+                      api_request->tasks[0].moved);
     } else {
         output_list_begin(&b->out, "Results");
-        for (uint32_t i = 0; i < call->run_count; i++)
-            put_run(b, source, &call->runs[i]);
+        for (uint32_t i = 0; i < api_request->task_count; i++)
+            put_run(b, source, &api_request->tasks[i]);
         output_list_end(&b->out);
     }
     return error;

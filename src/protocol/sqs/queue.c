@@ -24,161 +24,165 @@ is_new_name(struct slice name)
 }
 
 /* A call that has nothing but a queue. */
-static struct sqs_ask
-ask_plain(const struct asking *a, enum call_verb verb)
+static struct sqs_request_result
+request_plain(const struct request_state *a, enum api_operation verb)
 {
-    return sqs_ask_call(call_new(verb, a->x->conn, a->queue, 0));
+    return sqs_request_ok(api_request_new(verb, a->x->conn, a->queue, 0));
 }
 
-static struct sqs_ask
-ask_with_attributes(struct asking *a, enum call_verb verb)
+static struct sqs_request_result
+request_with_attributes(struct request_state *a, enum api_operation verb)
 {
-    struct call *call = call_new(verb, a->x->conn, a->queue, 0);
-    if (call == NULL)
-        return sqs_ask_call(NULL);
-    struct sqs_error error = queue_attributes_read(a, verb == CALL_QUEUE_CREATE, call);
+    struct api_request *api_request = api_request_new(verb, a->x->conn, a->queue, 0);
+    if (api_request == NULL)
+        return sqs_request_ok(NULL);
+    struct sqs_error error =
+        queue_attributes_read(a, verb == API_QUEUE_CREATE, api_request);
     if (error.fault == FAULT_NONE)
-        return sqs_ask_call(call);
-    parcel_free(&call->parcel);
-    return (struct sqs_ask){error, NULL};
+        return sqs_request_ok(api_request);
+    rpc_free(&api_request->rpc);
+    return (struct sqs_request_result){error, NULL};
 }
 
-struct sqs_ask
-create_queue_ask(struct asking *a)
+struct sqs_request_result
+create_queue_request(struct request_state *a)
 {
     if (!is_new_name(a->queue))
-        return sqs_ask_refuse(
+        return sqs_request_refuse(
             FAULT_PARAMETER, "A QueueName is 1 to 80 letters, digits, - and _; that of "
                              "a FIFO queue ends in .fifo.");
-    return ask_with_attributes(a, CALL_QUEUE_CREATE);
+    return request_with_attributes(a, API_QUEUE_CREATE);
 }
 
-struct sqs_ask
-set_queue_ask(struct asking *a)
+struct sqs_request_result
+set_queue_request(struct request_state *a)
 {
     if (a->in->attribute_count == 0)
-        return sqs_ask_refuse(FAULT_MISSING, "The Attributes are missing.");
-    return ask_with_attributes(a, CALL_QUEUE_SET);
+        return sqs_request_refuse(FAULT_MISSING, "The Attributes are missing.");
+    return request_with_attributes(a, API_QUEUE_SET);
 }
 
-struct sqs_ask
-get_queue_ask(struct asking *a)
+struct sqs_request_result
+get_queue_request(struct request_state *a)
 {
     struct sqs_error error = queue_attributes_want(&a->in->names, &a->wanted);
     if (error.fault != FAULT_NONE)
-        return (struct sqs_ask){error, NULL};
-    return ask_plain(a, CALL_QUEUE_GET);
+        return (struct sqs_request_result){error, NULL};
+    return request_plain(a, API_QUEUE_GET);
 }
 
-struct sqs_ask
-get_url_ask(struct asking *a)
+struct sqs_request_result
+get_url_request(struct request_state *a)
 {
-    return ask_plain(a, CALL_QUEUE_GET);
+    return request_plain(a, API_QUEUE_GET);
 }
 
-struct sqs_ask
-delete_queue_ask(struct asking *a)
+struct sqs_request_result
+delete_queue_request(struct request_state *a)
 {
-    return ask_plain(a, CALL_QUEUE_DELETE);
+    return request_plain(a, API_QUEUE_DELETE);
 }
 
-struct sqs_ask
-purge_ask(struct asking *a)
+struct sqs_request_result
+purge_request(struct request_state *a)
 {
-    return ask_plain(a, CALL_PURGE);
+    return request_plain(a, API_PURGE);
 }
 
 /* Pages of names: the token is the last name of the page before. */
-static struct sqs_ask
-ask_names(struct asking *a, enum call_verb verb)
+static struct sqs_request_result
+request_names(struct request_state *a, enum api_operation verb)
 {
     const struct sqs_input *in = a->in;
-    if (!sqs_is_in_range(in->max_results, 1, CALL_LIST_COUNT))
-        return sqs_ask_refuse(FAULT_PARAMETER, "MaxResults is 1 to 1000.");
-    if (in->prefix.size > CALL_NAME_BYTES || in->next.size > CALL_NAME_BYTES)
-        return sqs_ask_refuse(FAULT_PARAMETER, "This is longer than any queue's name.");
-    struct call *call = call_new(verb, a->x->conn, a->queue, 0);
-    struct access_key *viewer = call == NULL ? NULL : access_key_viewer(a->signer.key);
+    if (!sqs_is_in_range(in->max_results, 1, API_LIST_COUNT))
+        return sqs_request_refuse(FAULT_PARAMETER, "MaxResults is 1 to 1000.");
+    if (in->prefix.size > API_NAME_BYTES || in->next.size > API_NAME_BYTES)
+        return sqs_request_refuse(FAULT_PARAMETER,
+                                  "This is longer than any queue's name.");
+    struct api_request *api_request = api_request_new(verb, a->x->conn, a->queue, 0);
+    struct access_key *viewer =
+        api_request == NULL ? NULL : access_key_viewer(a->signer.key);
     if (viewer == NULL) {
-        parcel_free(call == NULL ? NULL : &call->parcel);
-        return sqs_ask_call(NULL);
+        rpc_free(api_request == NULL ? NULL : &api_request->rpc);
+        return sqs_request_ok(NULL);
     }
-    call->viewer = viewer;
-    call->count = CALL_LIST_COUNT;
-    a->wanted = in->max_results.is_there; /* only then is there a token */
-    if (in->max_results.is_there)
-        call->count = (uint32_t)in->max_results.value;
-    call->prefix_size = (uint8_t)in->prefix.size;
-    call->after_size = (uint8_t)in->next.size;
+    api_request->viewer = viewer;
+    api_request->count = API_LIST_COUNT;
+    a->wanted = in->max_results.is_present; /* only then is there a token */
+    if (in->max_results.is_present)
+        api_request->count = (uint32_t)in->max_results.value;
+    api_request->prefix_size = (uint8_t)in->prefix.size;
+    api_request->after_size = (uint8_t)in->next.size;
     if (in->prefix.size > 0)
-        memcpy(call->prefix, in->prefix.data, in->prefix.size);
+        memcpy(api_request->prefix, in->prefix.data, in->prefix.size);
     if (in->next.size > 0)
-        memcpy(call->after, in->next.data, in->next.size);
-    return sqs_ask_call(call);
+        memcpy(api_request->after, in->next.data, in->next.size);
+    return sqs_request_ok(api_request);
 }
 
-struct sqs_ask
-list_queues_ask(struct asking *a)
+struct sqs_request_result
+list_queues_request(struct request_state *a)
 {
-    return ask_names(a, CALL_QUEUE_LIST);
+    return request_names(a, API_QUEUE_LIST);
 }
 
-struct sqs_ask
-list_sources_ask(struct asking *a)
+struct sqs_request_result
+list_sources_request(struct request_state *a)
 {
-    return ask_names(a, CALL_QUEUE_SOURCES);
+    return request_names(a, API_QUEUE_SOURCES);
 }
 
 struct sqs_error
-nothing_answer(struct answering *b, struct call *call)
+nothing_respond(struct response_state *b, struct api_request *api_request)
 {
     (void)b;
-    return fault_of_code(call->code);
+    return fault_of_code(api_request->code);
 }
 
 static struct slice
-url_of(struct answering *b, struct slice queue)
+url_of(struct response_state *b, struct slice queue)
 {
-    struct bytes *text = &b->tools->scratch;
+    struct bytes *text = &b->thread_context->scratch;
     bytes_clear(text);
     sqs_put_url(b, queue, text);
     return slice_of(text->data, text->size);
 }
 
 struct sqs_error
-url_answer(struct answering *b, struct call *call)
+url_respond(struct response_state *b, struct api_request *api_request)
 {
-    struct sqs_error error = fault_of_code(call->code);
+    struct sqs_error error = fault_of_code(api_request->code);
     if (error.fault == FAULT_NONE)
         output_text(&b->out, "QueueUrl", url_of(b, b->queue));
     return error;
 }
 
 struct sqs_error
-get_queue_answer(struct answering *b, struct call *call)
+get_queue_respond(struct response_state *b, struct api_request *api_request)
 {
-    struct sqs_error error = fault_of_code(call->code);
+    struct sqs_error error = fault_of_code(api_request->code);
     if (error.fault == FAULT_NONE)
-        queue_attributes_put(b, call->info);
+        queue_attributes_put(b, api_request->info);
     return error;
 }
 
 struct sqs_error
-list_queues_answer(struct answering *b, struct call *call)
+list_queues_respond(struct response_state *b, struct api_request *api_request)
 {
-    struct reader r = reader_of(slice_of(call->names.data, call->names.size));
+    struct reader r =
+        reader_of(slice_of(api_request->names.data, api_request->names.size));
     struct slice name = {NULL, 0};
-    struct sqs_error error = fault_of_code(call->code);
+    struct sqs_error error = fault_of_code(api_request->code);
     if (error.fault != FAULT_NONE || reader_left(&r) == 0)
         return error;
-    output_list_begin(&b->out,
-                      call->verb == CALL_QUEUE_LIST ? "QueueUrls" : "queueUrls");
+    output_list_begin(&b->out, api_request->operation == API_QUEUE_LIST ? "QueueUrls"
+                                                                        : "queueUrls");
     while (reader_left(&r) > 0) {
         name = read_slice(&r, read_u8(&r));
         output_item_text(&b->out, "QueueUrl", url_of(b, name));
     }
     output_list_end(&b->out);
-    if (call->has_more && b->notes.wanted != 0)
+    if (api_request->has_more && b->saved.wanted != 0)
         output_text(&b->out, "NextToken", name);
     return error;
 }

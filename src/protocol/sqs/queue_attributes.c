@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-#define RECEIVES_MOST  1000
+#define RECEIVES_MAX   1000
 #define RETENTION_SECS 345600 /* unless given; the engine's own default is for ever */
 #define FIFO           "FifoQueue"
 #define POLICY         "RedrivePolicy"
@@ -24,11 +24,11 @@ struct attribute {
     const char *name;
     enum shape shape;
     enum setting_id setting; /* SETTING_COUNT: none; it is only told */
-    uint32_t least;
-    uint32_t most;
+    uint32_t min;
+    uint32_t max;
 };
 
-#define TOLD(name)                                                                     \
+#define REPORTED(name)                                                                 \
     {                                                                                  \
         name, SHAPE_OTHER, SETTING_COUNT, 0, 0                                         \
     }
@@ -46,13 +46,13 @@ static const struct attribute table[] = {
      SQS_MESSAGE_BYTES},
     {CONTENT_DEDUP, SHAPE_BOOL, SETTING_CONTENT_DEDUP, 0, 1},
     {FIFO, SHAPE_BOOL, SETTING_KEY_MODE, 0, 1},
-    {POLICY, SHAPE_OTHER, SETTING_MAX_DELIVERIES, 1, RECEIVES_MOST},
-    TOLD("QueueArn"),
-    TOLD("ApproximateNumberOfMessages"),
-    TOLD("ApproximateNumberOfMessagesNotVisible"),
-    TOLD("ApproximateNumberOfMessagesDelayed"),
-    TOLD("CreatedTimestamp"),
-    TOLD("LastModifiedTimestamp"),
+    {POLICY, SHAPE_OTHER, SETTING_MAX_DELIVERIES, 1, RECEIVES_MAX},
+    REPORTED("QueueArn"),
+    REPORTED("ApproximateNumberOfMessages"),
+    REPORTED("ApproximateNumberOfMessagesNotVisible"),
+    REPORTED("ApproximateNumberOfMessagesDelayed"),
+    REPORTED("CreatedTimestamp"),
+    REPORTED("LastModifiedTimestamp"),
     UNSET("Policy"),
     UNSET("KmsMasterKeyId"),
     UNSET("KmsDataKeyReusePeriodSeconds"),
@@ -82,22 +82,22 @@ find(struct slice name)
 }
 
 static void
-add_setting(struct call *call, enum setting_id id, uint64_t value)
+add_setting(struct api_request *api_request, enum setting_id id, uint64_t value)
 {
-    call->settings[call->setting_count++] =
-        (struct call_setting){.id = id, .value = value};
+    api_request->settings[api_request->setting_count++] =
+        (struct api_setting){.id = id, .value = value};
 }
 
 /* {"deadLetterTargetArn":"...","maxReceiveCount":3}, the count as text too. */
 static bool
-read_policy(struct asking *a,
+read_policy(struct request_state *a,
             struct slice text,
             struct slice *ret_arn,
             int64_t *ret_count)
 {
     struct json_walk walk;
     struct json_item item;
-    struct bytes *room = &a->tools->text;
+    struct bytes *room = &a->thread_context->text;
     *ret_arn = slice_of(NULL, 0);
     *ret_count = 0;
     bytes_clear(room);
@@ -115,7 +115,7 @@ read_policy(struct asking *a,
             json_unescape_loosely(item.raw, room);
             *ret_arn = slice_of(room->data + begin, room->size - begin);
         } else if (is_text(item.key, "maxReceiveCount") &&
-                   json_whole(item.raw, ret_count) != ST_OK) {
+                   json_integer(item.raw, ret_count) != ST_OK) {
             return false;
         }
     }
@@ -123,38 +123,39 @@ read_policy(struct asking *a,
 }
 
 static struct sqs_error
-set_policy(struct asking *a, struct slice text, struct call *call)
+set_policy(struct request_state *a, struct slice text, struct api_request *api_request)
 {
     struct slice arn;
     int64_t count;
-    call->has_dead_letters_to = true;
+    api_request->has_dead_letter_queue = true;
     if (text.size == 0) { /* takes it off */
-        add_setting(call, SETTING_MAX_DELIVERIES, 0);
-        return sqs_fine();
+        add_setting(api_request, SETTING_MAX_DELIVERIES, 0);
+        return sqs_no_error();
     }
-    if (!read_policy(a, text, &arn, &count) || count < 1 || count > RECEIVES_MOST)
+    if (!read_policy(a, text, &arn, &count) || count < 1 || count > RECEIVES_MAX)
         return sqs_refuse(FAULT_PARAMETER,
                           "A RedrivePolicy is {\"deadLetterTargetArn\":\"...\","
                           "\"maxReceiveCount\":N} with N from 1 to 1000.");
     struct slice target = sqs_arn_queue(arn);
-    if (target.size == 0 || target.size > CALL_NAME_BYTES)
+    if (target.size == 0 || target.size > API_NAME_BYTES)
         return fault_of_code(FAILURE_NO_TARGET);
     if (sqs_is_fifo(target) != a->is_fifo)
         return sqs_refuse(FAULT_PARAMETER, "The dead letter queue of a FIFO queue is a "
                                            "FIFO queue, and that of another is none.");
-    if ((access_rights(a->signer.key, target) & (ACCESS_PUBLISH | ACCESS_MANAGE)) == 0)
+    if ((access_permissions(a->signer.key, target) &
+         (ACCESS_PUBLISH | ACCESS_MANAGE)) == 0)
         return sqs_refuse(FAULT_DENIED, NULL);
-    call->target_size = (uint8_t)target.size;
-    memcpy(call->target, target.data, target.size);
-    add_setting(call, SETTING_MAX_DELIVERIES, (uint64_t)count);
-    return sqs_fine();
+    api_request->target_size = (uint8_t)target.size;
+    memcpy(api_request->target, target.data, target.size);
+    add_setting(api_request, SETTING_MAX_DELIVERIES, (uint64_t)count);
+    return sqs_no_error();
 }
 
 static struct sqs_error
-set_bool(const struct asking *a,
+set_bool(const struct request_state *a,
          const struct attribute *to,
          struct slice text,
-         struct call *call)
+         struct api_request *api_request)
 {
     bool is_true = is_text(text, "true");
     if (!a->is_fifo && to->setting == SETTING_CONTENT_DEDUP)
@@ -163,15 +164,15 @@ set_bool(const struct asking *a,
     if (!is_true && (to->setting == SETTING_KEY_MODE || !is_text(text, "false")))
         return sqs_refuse(FAULT_ATTRIBUTE_VALUE, NULL);
     if (to->setting != SETTING_KEY_MODE) /* that one follows from the name */
-        add_setting(call, to->setting, is_true ? 1 : 0);
-    return sqs_fine();
+        add_setting(api_request, to->setting, is_true ? 1 : 0);
+    return sqs_no_error();
 }
 
 static struct sqs_error
-set_one(struct asking *a,
+set_one(struct request_state *a,
         const struct sqs_attribute *given,
         bool is_new,
-        struct call *call)
+        struct api_request *api_request)
 {
     size_t i = find(given->name);
     const struct attribute *to = i < COUNT ? &table[i] : NULL;
@@ -180,14 +181,14 @@ set_one(struct asking *a,
         (to->setting == SETTING_KEY_MODE && !is_new))
         return sqs_refuse(FAULT_ATTRIBUTE_NAME, NULL);
     if (to->shape == SHAPE_OTHER)
-        return set_policy(a, given->text, call);
+        return set_policy(a, given->text, api_request);
     if (to->shape == SHAPE_BOOL)
-        return set_bool(a, to, given->text, call);
-    if (json_plain_integer(given->text, &value) != ST_OK ||
-        value < (int64_t)to->least || value > (int64_t)to->most)
+        return set_bool(a, to, given->text, api_request);
+    if (json_plain_integer(given->text, &value) != ST_OK || value < (int64_t)to->min ||
+        value > (int64_t)to->max)
         return sqs_refuse(FAULT_ATTRIBUTE_VALUE, NULL);
-    add_setting(call, to->setting, (uint64_t)value);
-    return sqs_fine();
+    add_setting(api_request, to->setting, (uint64_t)value);
+    return sqs_no_error();
 }
 
 /* Each at most once, so that there is room for all settings. */
@@ -201,7 +202,9 @@ is_repeated(const struct sqs_input *in, unsigned at)
 }
 
 struct sqs_error
-queue_attributes_read(struct asking *a, bool is_new, struct call *call)
+queue_attributes_read(struct request_state *a,
+                      bool is_new,
+                      struct api_request *api_request)
 {
     const struct sqs_input *in = a->in;
     bool has_fifo = false;
@@ -210,25 +213,25 @@ queue_attributes_read(struct asking *a, bool is_new, struct call *call)
         struct sqs_error error =
             is_repeated(in, i)
                 ? sqs_refuse(FAULT_ATTRIBUTE_NAME, "An attribute stands twice.")
-                : set_one(a, given, is_new, call);
+                : set_one(a, given, is_new, api_request);
         if (error.fault != FAULT_NONE)
             return error;
         has_fifo = has_fifo || is_text(given->name, FIFO);
     }
     if (!is_new)
-        return sqs_fine();
+        return sqs_no_error();
     if (has_fifo != a->is_fifo)
         return sqs_refuse(FAULT_PARAMETER,
                           "A FIFO queue has a name that ends in .fifo, "
                           "and FifoQueue=true: both or neither.");
     if (a->is_fifo)
-        add_setting(call, SETTING_KEY_MODE, KEY_MODE_ORDERED);
-    for (unsigned i = 0; i < call->setting_count; i++)
-        if (call->settings[i].id == SETTING_RETENTION_SECS)
-            return sqs_fine();
-    add_setting(call, SETTING_RETENTION_SECS, RETENTION_SECS);
-    call->settings[call->setting_count - 1].is_default = true;
-    return sqs_fine();
+        add_setting(api_request, SETTING_KEY_MODE, KEY_MODE_ORDERED);
+    for (unsigned i = 0; i < api_request->setting_count; i++)
+        if (api_request->settings[i].id == SETTING_RETENTION_SECS)
+            return sqs_no_error();
+    add_setting(api_request, SETTING_RETENTION_SECS, RETENTION_SECS);
+    api_request->settings[api_request->setting_count - 1].is_default = true;
+    return sqs_no_error();
 }
 
 struct sqs_error
@@ -245,24 +248,25 @@ queue_attributes_want(const struct sqs_names *names, uint32_t *ret_bits)
             return sqs_refuse(FAULT_ATTRIBUTE_NAME, NULL);
     }
     *ret_bits = bits;
-    return sqs_fine();
+    return sqs_no_error();
 }
 
 static void
-put_number(struct answering *b, const char *name, uint64_t value)
+put_number(struct response_state *b, const char *name, uint64_t value)
 {
     output_pair_number(&b->out, "Attribute", name, value);
 }
 
 static void
-put_policy(struct answering *b, const struct call_queue *info)
+put_policy(struct response_state *b, const struct api_queue *info)
 {
-    struct bytes *text = &b->tools->scratch;
-    if (info->dead_letters_to[0] == '\0' || info->settings[SETTING_MAX_DELIVERIES] == 0)
+    struct bytes *text = &b->thread_context->scratch;
+    if (info->dead_letter_queue[0] == '\0' ||
+        info->settings[SETTING_MAX_DELIVERIES] == 0)
         return;
     bytes_clear(text);
     bytes_put_text(text, "{\"deadLetterTargetArn\":\"");
-    sqs_put_arn(b, slice_from_text(info->dead_letters_to), text);
+    sqs_put_arn(b, slice_from_text(info->dead_letter_queue), text);
     bytes_put_text(text, "\",\"maxReceiveCount\":");
     bytes_put_decimal(text, info->settings[SETTING_MAX_DELIVERIES]);
     bytes_put_u8(text, '}');
@@ -270,10 +274,10 @@ put_policy(struct answering *b, const struct call_queue *info)
 }
 
 static void
-put_told(struct answering *b, const char *name, const struct call_queue *info)
+put_reported(struct response_state *b, const char *name, const struct api_queue *info)
 {
     struct slice s = slice_from_text(name);
-    struct bytes *text = &b->tools->scratch;
+    struct bytes *text = &b->thread_context->scratch;
     if (is_text(s, POLICY)) {
         put_policy(b, info);
     } else if (is_text(s, "QueueArn")) {
@@ -283,7 +287,7 @@ put_told(struct answering *b, const char *name, const struct call_queue *info)
     } else if (is_text(s, "ApproximateNumberOfMessages")) {
         put_number(b, name, info->waiting);
     } else if (is_text(s, "ApproximateNumberOfMessagesNotVisible")) {
-        put_number(b, name, info->held);
+        put_number(b, name, info->in_flight);
     } else if (is_text(s, "ApproximateNumberOfMessagesDelayed")) {
         put_number(b, name, info->delayed);
     } else if (is_text(s, "CreatedTimestamp")) {
@@ -294,7 +298,7 @@ put_told(struct answering *b, const char *name, const struct call_queue *info)
 }
 
 static void
-put_bool(struct answering *b, const struct attribute *a, uint64_t value)
+put_bool(struct response_state *b, const struct attribute *a, uint64_t value)
 {
     bool is_true =
         a->setting == SETTING_KEY_MODE ? value == KEY_MODE_ORDERED : value != 0;
@@ -304,19 +308,19 @@ put_bool(struct answering *b, const struct attribute *a, uint64_t value)
 }
 
 void
-queue_attributes_put(struct answering *b, const struct call_queue *info)
+queue_attributes_put(struct response_state *b, const struct api_queue *info)
 {
     output_map_begin(&b->out, "Attributes");
     for (size_t i = 0; i < COUNT; i++) {
         const struct attribute *a = &table[i];
-        if ((b->notes.wanted >> i & 1) == 0)
+        if ((b->saved.wanted >> i & 1) == 0)
             continue;
         if (a->shape == SHAPE_NUMBER)
             put_number(b, a->name, info->settings[a->setting]);
         else if (a->shape == SHAPE_BOOL)
             put_bool(b, a, info->settings[a->setting]);
         else if (a->shape == SHAPE_OTHER)
-            put_told(b, a->name, info);
+            put_reported(b, a->name, info);
     }
     output_map_end(&b->out);
 }

@@ -5,11 +5,12 @@
 #include "protocol/sqs/internal.h"
 
 /* The attributes given, as settings of the call; is_new: the queue is to be made. */
-struct sqs_error
-queue_attributes_read(struct asking *a, bool is_new, struct call *call);
+struct sqs_error queue_attributes_read(struct request_state *a,
+                                       bool is_new,
+                                       struct api_request *api_request);
 /* Bits of the names that are asked for. */
 struct sqs_error queue_attributes_want(const struct sqs_names *names,
                                        uint32_t *ret_bits);
-void queue_attributes_put(struct answering *b, const struct call_queue *info);
+void queue_attributes_put(struct response_state *b, const struct api_queue *info);
 
 #endif

@@ -9,12 +9,12 @@
 
 #include <string.h>
 
-#define WAIT_MOST     20
-#define MESSAGES_MOST 10
-#define AROUND_BYTES  512 /* of a message's answer, beside its body */
+#define WAIT_MAX     20
+#define MESSAGES_MAX 10
+#define AROUND_BYTES 512 /* of a message's answer, beside its body */
 
 /* System attributes, as bits of what is wanted. */
-enum system_attribute {
+enum sqs_system_attribute {
     WANT_SENDER = 1 << 0,
     WANT_SENT = 1 << 1,
     WANT_COUNT = 1 << 2,
@@ -26,14 +26,14 @@ enum system_attribute {
     WANT_TRACE = 1 << 8,
     WANT_ENCODING = 1 << 9,    /* ours: the body is base64 of what was sent */
     WANT_FIRST_FACT = 1 << 10, /* and the others, by their ids */
-    WANT_ALL = (WANT_FIRST_FACT << FACT_COUNT) - 1,
+    WANT_ALL = (WANT_FIRST_FACT << SYSTEM_ATTRIBUTE_COUNT) - 1,
     /* and of message attributes */
     WANT_EVERY_MESSAGE_ATTRIBUTE = WANT_ALL + 1,
 };
 
 static const struct {
     const char *name;
-    enum system_attribute bit;
+    enum sqs_system_attribute bit;
 } system_names[] = {
     {"All", WANT_ALL},
     {"SenderId", WANT_SENDER},
@@ -55,9 +55,9 @@ bits_of(struct slice name)
     for (size_t i = 0; i < sizeof(system_names) / sizeof(system_names[0]); i++)
         if (slice_equal(name, slice_from_text(system_names[i].name)))
             bits |= system_names[i].bit;
-    for (enum fact_id id = 0; id < FACT_COUNT; id++)
-        if (fact_info(id)->pull != NULL &&
-            slice_equal(name, slice_from_text(fact_info(id)->pull)))
+    for (enum system_attribute_id id = 0; id < SYSTEM_ATTRIBUTE_COUNT; id++)
+        if (system_attribute_info(id)->sqs != NULL &&
+            slice_equal(name, slice_from_text(system_attribute_info(id)->sqs)))
             bits |= (uint32_t)WANT_FIRST_FACT << id;
     return bits;
 }
@@ -65,7 +65,7 @@ bits_of(struct slice name)
 /* What is wanted: bits, and after the notes the names of message attributes, each with
  * a byte for its size before it. Names that nobody has are ignored. */
 static void
-note_names(struct asking *a)
+note_names(struct request_state *a)
 {
     const struct sqs_input *in = a->in;
     for (unsigned i = 0; i < in->names.count; i++)
@@ -82,27 +82,28 @@ note_names(struct asking *a)
     }
 }
 
-struct sqs_ask
-receive_ask(struct asking *a)
+struct sqs_request_result
+receive_request(struct request_state *a)
 {
     const struct sqs_input *in = a->in;
     struct sqs_number visibility = in->entries[0]->visibility;
-    if (!sqs_is_in_range(in->max_messages, 1, MESSAGES_MOST))
-        return sqs_ask_refuse(FAULT_PARAMETER, "MaxNumberOfMessages is 1 to 10.");
-    if (!sqs_is_in_range(in->wait, 0, WAIT_MOST))
-        return sqs_ask_refuse(FAULT_PARAMETER, "WaitTimeSeconds is 0 to 20.");
+    if (!sqs_is_in_range(in->max_messages, 1, MESSAGES_MAX))
+        return sqs_request_refuse(FAULT_PARAMETER, "MaxNumberOfMessages is 1 to 10.");
+    if (!sqs_is_in_range(in->wait, 0, WAIT_MAX))
+        return sqs_request_refuse(FAULT_PARAMETER, "WaitTimeSeconds is 0 to 20.");
     if (!sqs_is_in_range(visibility, 0, LIMIT_LEASE_SECS))
-        return sqs_ask_refuse(FAULT_PARAMETER, "VisibilityTimeout is 0 to 43200.");
-    uint8_t count = in->max_messages.is_there ? (uint8_t)in->max_messages.value : 1;
-    struct call *call = call_new(CALL_RECEIVE, a->x->conn, a->queue, count);
-    if (call == NULL)
-        return sqs_ask_call(NULL);
+        return sqs_request_refuse(FAULT_PARAMETER, "VisibilityTimeout is 0 to 43200.");
+    uint8_t count = in->max_messages.is_present ? (uint8_t)in->max_messages.value : 1;
+    struct api_request *api_request =
+        api_request_new(API_RECEIVE, a->x->conn, a->queue, count);
+    if (api_request == NULL)
+        return sqs_request_ok(NULL);
     note_names(a);
-    call->has_wait = in->wait.is_there;
-    call->has_lease = visibility.is_there;
-    call->wait_secs = call->has_wait ? (uint32_t)in->wait.value : 0;
-    call->lease_secs = call->has_lease ? (uint32_t)visibility.value : 0;
-    return sqs_ask_call(call);
+    api_request->has_wait = in->wait.is_present;
+    api_request->has_lease = visibility.is_present;
+    api_request->wait_secs = api_request->has_wait ? (uint32_t)in->wait.value : 0;
+    api_request->lease_secs = api_request->has_lease ? (uint32_t)visibility.value : 0;
+    return sqs_request_ok(api_request);
 }
 
 /* "name", or "prefix.*". */
@@ -116,10 +117,10 @@ fits(struct slice pattern, struct slice name)
 }
 
 static bool
-is_wanted(const struct answering *b, struct slice name)
+is_wanted(const struct response_state *b, struct slice name)
 {
     struct reader r = reader_of(b->more);
-    if ((b->notes.wanted & WANT_EVERY_MESSAGE_ATTRIBUTE) != 0)
+    if ((b->saved.wanted & WANT_EVERY_MESSAGE_ATTRIBUTE) != 0)
         return true;
     while (reader_left(&r) > 0)
         if (fits(read_slice(&r, read_u8(&r)), name))
@@ -128,7 +129,7 @@ is_wanted(const struct answering *b, struct slice name)
 }
 
 static void
-put_attribute(struct answering *b, const struct kept_attribute *a)
+put_attribute(struct response_state *b, const struct sqs_block_attribute *a)
 {
     output_named_begin(&b->out, "MessageAttribute", a->name);
     output_text(&b->out, "DataType", a->type);
@@ -141,43 +142,43 @@ put_attribute(struct answering *b, const struct kept_attribute *a)
 
 /* Those that are wanted, and the MD5 of them. */
 static void
-put_message_attributes(struct answering *b, struct slice attributes)
+put_message_attributes(struct response_state *b, struct slice attributes)
 {
-    struct bytes *hashed = &b->tools->block;
-    struct kept_attribute a;
+    struct bytes *hashed = &b->thread_context->block;
+    struct sqs_block_attribute a;
     uint8_t md5[MD5_BYTES];
     bytes_clear(hashed);
     output_map_begin(&b->out, "MessageAttributes");
-    while (kept_next(&attributes, &a)) {
+    while (sqs_block_next(&attributes, &a)) {
         if (!is_wanted(b, a.name))
             continue;
-        bytes_put_slice(hashed, a.whole);
+        bytes_put_slice(hashed, a.encoded);
         put_attribute(b, &a);
     }
     output_map_end(&b->out);
     if (hashed->size == 0)
         return;
-    hash_md5(&b->tools->hasher, slice_of(hashed->data, hashed->size), md5);
+    hash_md5(&b->thread_context->hasher, slice_of(hashed->data, hashed->size), md5);
     output_hex(&b->out, "MD5OfMessageAttributes", slice_of(md5, sizeof(md5)));
 }
 
 static void
-put_pair(struct answering *b, const char *name, struct slice value)
+put_pair(struct response_state *b, const char *name, struct slice value)
 {
     if (value.size > 0 && (!b->out.is_xml || xml_can_carry(value)))
         output_pair(&b->out, "Attribute", name, value);
 }
 
 static void
-put_facts(struct answering *b, const struct call_message *m)
+put_facts(struct response_state *b, const struct api_message *m)
 {
-    struct fact facts[FACT_COUNT];
-    size_t count = facts_of(m->body, &m->fields, &m->death, facts);
-    for (const struct fact *f = facts; f < facts + count; f++) {
-        const char *name = fact_info(f->id)->pull;
-        if (name == NULL || (b->notes.wanted & (uint32_t)WANT_FIRST_FACT << f->id) == 0)
+    struct system_attribute facts[SYSTEM_ATTRIBUTE_COUNT];
+    size_t count = system_attributes_of(m->body, &m->fields, &m->dead_letter, facts);
+    for (const struct system_attribute *f = facts; f < facts + count; f++) {
+        const char *name = system_attribute_info(f->id)->sqs;
+        if (name == NULL || (b->saved.wanted & (uint32_t)WANT_FIRST_FACT << f->id) == 0)
             continue;
-        if (f->id == FACT_SEQUENCE)
+        if (f->id == SYSTEM_ATTRIBUTE_SEQUENCE)
             sqs_put_sequence(&b->out, "Attribute", f->number);
         else if (f->text.size > 0)
             put_pair(b, name, f->text);
@@ -187,17 +188,18 @@ put_facts(struct answering *b, const struct call_message *m)
 }
 
 static void
-put_system(struct answering *b,
-           const struct call_message *m,
-           const struct kept *kept,
+put_system(struct response_state *b,
+           const struct api_message *m,
+           const struct sqs_block *stored,
            bool is_base64)
 {
-    uint32_t wanted = b->notes.wanted;
+    uint32_t wanted = b->saved.wanted;
     struct sqs_output *o = &b->out;
     output_map_begin(o, "Attributes");
     if ((wanted & WANT_SENDER) != 0)
         put_pair(b, "SenderId",
-                 kept->sender.size > 0 ? kept->sender : slice_from_text(SQS_ACCOUNT));
+                 stored->sender.size > 0 ? stored->sender
+                                         : slice_from_text(SQS_ACCOUNT));
     if ((wanted & WANT_SENT) != 0)
         output_pair_number(o, "Attribute", "SentTimestamp", m->fields.received_ms);
     if ((wanted & WANT_COUNT) != 0)
@@ -209,16 +211,17 @@ put_system(struct answering *b,
         put_pair(b, "MessageGroupId",
                  slice_of(m->body->data + m->fields.body_size, m->fields.key_size));
     if ((wanted & WANT_DEDUP) != 0)
-        put_pair(b, "MessageDeduplicationId", kept->dedup);
+        put_pair(b, "MessageDeduplicationId", stored->dedup);
     if ((wanted & WANT_SEQUENCE) != 0 && b->is_fifo && m->fields.envelope_size == 0)
         sqs_put_sequence(o, "Attribute", m->sequence);
     if ((wanted & WANT_TRACE) != 0)
-        put_pair(b, "AWSTraceHeader", kept->trace);
-    if ((wanted & WANT_ORIGIN) != 0 && m->origin[0] != '\0') {
-        bytes_clear(&b->tools->scratch);
-        sqs_put_arn(b, slice_from_text(m->origin), &b->tools->scratch);
-        put_pair(b, "DeadLetterQueueSourceArn",
-                 slice_of(b->tools->scratch.data, b->tools->scratch.size));
+        put_pair(b, "AWSTraceHeader", stored->trace);
+    if ((wanted & WANT_ORIGIN) != 0 && m->source_queue[0] != '\0') {
+        bytes_clear(&b->thread_context->scratch);
+        sqs_put_arn(b, slice_from_text(m->source_queue), &b->thread_context->scratch);
+        put_pair(
+            b, "DeadLetterQueueSourceArn",
+            slice_of(b->thread_context->scratch.data, b->thread_context->scratch.size));
     }
     if ((wanted & WANT_ENCODING) != 0 && is_base64)
         put_pair(b, "BodyEncoding", slice_from_text("base64"));
@@ -233,10 +236,11 @@ struct body {
 };
 
 static struct body
-body_of(struct answering *b, const struct content *content)
+body_of(struct response_state *b, const struct content *content)
 {
     struct body body = {content->body, content->type == BODY_BINARY};
-    struct bytes *plain = &b->tools->scratch, *encoded = &b->tools->text;
+    struct bytes *plain = &b->thread_context->scratch,
+                 *encoded = &b->thread_context->text;
     struct slice text = body.wire;
     if (!b->out.is_xml || body.is_base64)
         return body;
@@ -254,42 +258,46 @@ body_of(struct answering *b, const struct content *content)
 
 /* Of the body as text; it is kept with the messages that came in here. */
 static void
-put_body_md5(struct answering *b, const struct kept *kept, const struct body *body)
+put_body_md5(struct response_state *b,
+             const struct sqs_block *stored,
+             const struct body *body)
 {
     uint8_t md5[MD5_BYTES];
-    struct bytes *plain = &b->tools->scratch;
-    if (kept->body_md5 != NULL && !body->is_base64) {
-        output_hex(&b->out, "MD5OfBody", slice_of(kept->body_md5, MD5_BYTES));
+    struct bytes *plain = &b->thread_context->scratch;
+    if (stored->body_md5 != NULL && !body->is_base64) {
+        output_hex(&b->out, "MD5OfBody", slice_of(stored->body_md5, MD5_BYTES));
         return;
     }
     bytes_clear(plain);
     json_unescape_loosely(body->wire, plain);
-    hash_md5(&b->tools->hasher, slice_of(plain->data, plain->size), md5);
+    hash_md5(&b->thread_context->hasher, slice_of(plain->data, plain->size), md5);
     output_hex(&b->out, "MD5OfBody", slice_of(md5, sizeof(md5)));
 }
 
-static struct kept
-kept_of(struct answering *b, const struct call_message *m, struct content *content)
+static struct sqs_block
+stored_of(struct response_state *b,
+          const struct api_message *m,
+          struct content *content)
 {
-    struct bytes *converted = &b->tools->converted;
-    struct kept kept;
-    if (kept_read(content->own, &kept) == ST_OK)
-        return kept;
+    struct bytes *converted = &b->thread_context->converted;
+    struct sqs_block stored;
+    if (sqs_block_read(content->own, &stored) == ST_OK)
+        return stored;
     struct envelope envelope = envelope_of(m->body, &m->fields);
     content_add_labels(content, &envelope.labels);
     bytes_clear(converted);
     attributes_put_converted(content, converted);
-    return (struct kept){.attributes = slice_of(converted->data, converted->size)};
+    return (struct sqs_block){.attributes = slice_of(converted->data, converted->size)};
 }
 
 static void
-put_message(struct answering *b, const struct call_message *m)
+put_message(struct response_state *b, const struct api_message *m)
 {
     char id[UUID_TEXT_SIZE];
     uint8_t handle[HANDLE_TEXT_BYTES];
     struct content content;
     content_init(&content, m->body, &m->fields, ATTRIBUTES_SQS);
-    struct kept kept = kept_of(b, m, &content);
+    struct sqs_block stored = stored_of(b, m, &content);
     struct body body = body_of(b, &content);
     bytes_reserve(b->out.out, body.wire.size + AROUND_BYTES);
     output_item_begin(&b->out, "Message");
@@ -297,72 +305,73 @@ put_message(struct answering *b, const struct call_message *m)
     output_text(&b->out, "MessageId", slice_of(id, sizeof(id)));
     handle_format(&m->handle, b->queue, handle);
     output_text(&b->out, "ReceiptHandle", slice_of(handle, sizeof(handle)));
-    put_body_md5(b, &kept, &body);
+    put_body_md5(b, &stored, &body);
     output_wire(&b->out, "Body", body.wire);
-    put_system(b, m, &kept, body.is_base64);
-    put_message_attributes(b, kept.attributes);
+    put_system(b, m, &stored, body.is_base64);
+    put_message_attributes(b, stored.attributes);
     output_item_end(&b->out, "Message");
     content_fini(&content);
 }
 
 struct sqs_error
-receive_answer(struct answering *b, struct call *call)
+receive_respond(struct response_state *b, struct api_request *api_request)
 {
-    if (call->code != 0)
-        return fault_of_code(call->code);
-    if (call->message_count == 0)
-        return sqs_fine();
+    if (api_request->code != 0)
+        return fault_of_code(api_request->code);
+    if (api_request->message_count == 0)
+        return sqs_no_error();
     output_list_begin(&b->out, "Messages");
-    for (uint32_t i = 0; i < call->message_count; i++)
-        put_message(b, &call->messages[i]);
+    for (uint32_t i = 0; i < api_request->message_count; i++)
+        put_message(b, &api_request->messages[i]);
     output_list_end(&b->out);
-    return sqs_fine();
+    return sqs_no_error();
 }
 
 /* Delete, or another visibility: what is wrong with one entry. */
 static struct sqs_error
-check_handle(const struct asking *a,
+check_handle(const struct request_state *a,
              const struct sqs_entry *e,
              bool is_change,
-             struct call_handle *ret_handle)
+             struct api_receipt_handle *ret_handle)
 {
     if (e->handle.size == 0)
         return sqs_refuse(FAULT_MISSING, "The ReceiptHandle is missing.");
-    if (is_change && !e->visibility.is_there)
+    if (is_change && !e->visibility.is_present)
         return sqs_refuse(FAULT_MISSING, "The VisibilityTimeout is missing.");
     if (!sqs_is_in_range(e->visibility, 0, LIMIT_LEASE_SECS))
         return sqs_refuse(FAULT_PARAMETER, "VisibilityTimeout is 0 to 43200.");
     return handle_parse(e->handle, a->queue, ret_handle) == ST_OK
-               ? sqs_fine()
+               ? sqs_no_error()
                : sqs_refuse(FAULT_HANDLE, NULL);
 }
 
-struct sqs_ask
-handles_ask(struct asking *a)
+struct sqs_request_result
+handles_request(struct request_state *a)
 {
     struct sqs_input *in = a->in;
     bool is_change = in->action == SQS_CHANGE_MESSAGE_VISIBILITY ||
                      in->action == SQS_CHANGE_MESSAGE_VISIBILITY_BATCH;
     struct sqs_error error = batch_check(in);
     if (error.fault != FAULT_NONE)
-        return (struct sqs_ask){error, NULL};
-    struct call *call = call_new(is_change ? CALL_EXTEND : CALL_DELETE, a->x->conn,
-                                 a->queue, in->entry_count);
-    if (call == NULL)
-        return sqs_ask_call(NULL);
+        return (struct sqs_request_result){error, NULL};
+    struct api_request *api_request = api_request_new(
+        is_change ? API_EXTEND : API_DELETE, a->x->conn, a->queue, in->entry_count);
+    if (api_request == NULL)
+        return sqs_request_ok(NULL);
     uint8_t count = 0;
-    call->flags = CALL_TAKES_OVERDUE;
+    api_request->flags = API_ACCEPTS_OVERDUE;
     if (!is_change && !a->is_fifo)
-        call->flags |= CALL_ACCEPTS_OLD_HANDLE;
+        api_request->flags |= API_ACCEPTS_OLD_HANDLE;
     for (unsigned i = 0; i < in->entry_count; i++) {
         const struct sqs_entry *e = in->entries[i];
-        struct entry_note note = {
-            .error = check_handle(a, e, is_change, &call->handles[count])};
+        struct saved_entry note = {
+            .error = check_handle(a, e, is_change, &api_request->handles[count])};
         if (note.error.fault == FAULT_NONE) {
-            call->handle_secs[count] = is_change ? (uint32_t)e->visibility.value : 0;
+            api_request->handle_secs[count] =
+                is_change ? (uint32_t)e->visibility.value : 0;
             count++;
         }
-        batch_note(a, &note, e);
+        batch_save_entry(a, &note, e);
     }
-    return batch_ask(a, call, count);
+    return batch_request(a, api_request, count);
 }

@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-#define DELAY_MOST  900
+#define DELAY_MAX   900
 #define TRACE       "AWSTraceHeader"
 #define TRACE_BYTES 4096
 
@@ -20,11 +20,11 @@ is_id(struct slice s)
     for (size_t i = 0; i < s.size; i++)
         if (s.data[i] <= ' ' || s.data[i] > '~')
             return false;
-    return s.size > 0 && s.size <= CALL_DEDUP_BYTES;
+    return s.size > 0 && s.size <= API_DEDUP_BYTES;
 }
 
 static struct sqs_error
-check_ids(const struct asking *a, const struct sqs_entry *e)
+check_ids(const struct request_state *a, const struct sqs_entry *e)
 {
     bool is_batch = sqs_action_is_batch(a->in->action);
     if (a->is_fifo && e->group.size == 0)
@@ -38,7 +38,7 @@ check_ids(const struct asking *a, const struct sqs_entry *e)
         return sqs_refuse(
             FAULT_PARAMETER,
             "A MessageDeduplicationId is 1 to 128 printable characters of ASCII.");
-    return sqs_fine();
+    return sqs_no_error();
 }
 
 /* The one system attribute that can be sent. */
@@ -53,7 +53,7 @@ check_system(struct sqs_attributes *system)
                      slice_equal(system->items[0].name, slice_from_text(TRACE)) &&
                      slice_equal(system->items[0].type, slice_from_text("String")));
     return is_known
-               ? sqs_fine()
+               ? sqs_no_error()
                : sqs_refuse(FAULT_PARAMETER, "The only system attribute to send is "
                                              "AWSTraceHeader, a String.");
 }
@@ -65,7 +65,7 @@ counted_size(const struct sqs_entry *e)
 }
 
 static struct sqs_error
-check_entry(const struct asking *a, struct sqs_entry *e)
+check_entry(const struct request_state *a, struct sqs_entry *e)
 {
     if (e->body.size == 0)
         return sqs_refuse(FAULT_MISSING, "The MessageBody is missing or empty.");
@@ -78,19 +78,19 @@ check_entry(const struct asking *a, struct sqs_entry *e)
         error = check_ids(a, e);
     if (error.fault != FAULT_NONE)
         return error;
-    if (!sqs_is_in_range(e->delay, 0, DELAY_MOST))
+    if (!sqs_is_in_range(e->delay, 0, DELAY_MAX))
         return sqs_refuse(FAULT_PARAMETER, "DelaySeconds is 0 to 900.");
-    if (a->is_fifo && e->delay.is_there && e->delay.value != 0)
+    if (a->is_fifo && e->delay.is_present && e->delay.value != 0)
         return sqs_refuse(FAULT_PARAMETER, "In a FIFO queue only the queue has "
                                            "DelaySeconds, not a message.");
     if (counted_size(e) > SQS_MESSAGE_BYTES)
         return sqs_refuse(FAULT_PARAMETER, "A message has at most 1048576 bytes.");
-    return sqs_fine();
+    return sqs_no_error();
 }
 
 /* What is wrong with the batch as a whole. */
 static struct sqs_error
-check_batch(const struct asking *a)
+check_batch(const struct request_state *a)
 {
     size_t size = 0;
     struct sqs_error error = batch_check(a->in);
@@ -102,63 +102,64 @@ check_batch(const struct asking *a)
         if (a->is_fifo && e->group.size == 0)
             return check_ids(a, e);
     }
-    return size > SQS_MESSAGE_BYTES ? sqs_refuse(FAULT_BATCH_SIZE, NULL) : sqs_fine();
+    return size > SQS_MESSAGE_BYTES ? sqs_refuse(FAULT_BATCH_SIZE, NULL)
+                                    : sqs_no_error();
 }
 
 /* The body as the inside of a JSON string. */
 static struct slice
-wire_of(struct sqs_tools *tools, const struct sqs_entry *e)
+wire_of(struct sqs_thread_context *thread_context, const struct sqs_entry *e)
 {
     if (e->wire.data != NULL)
         return e->wire;
     if (json_plain_size(e->body) == e->body.size)
         return e->body;
-    bytes_clear(&tools->scratch);
-    json_escape(&tools->scratch, e->body);
-    return slice_of(tools->scratch.data, tools->scratch.size);
+    bytes_clear(&thread_context->scratch);
+    json_escape(&thread_context->scratch, e->body);
+    return slice_of(thread_context->scratch.data, thread_context->scratch.size);
 }
 
 /* What is kept beside the body, in tools->block; its hashes go into the note too. */
 static void
-make_block(struct asking *a, const struct sqs_entry *e, struct entry_note *note)
+make_block(struct request_state *a, const struct sqs_entry *e, struct saved_entry *note)
 {
-    struct sqs_tools *tools = a->tools;
-    struct bytes *hashed = &tools->scratch;
-    struct kept kept = {
+    struct sqs_thread_context *thread_context = a->thread_context;
+    struct bytes *hashed = &thread_context->scratch;
+    struct sqs_block stored = {
         .body_md5 = note->body_md5,
         .sender = slice_of(a->signer.key->id, a->signer.key->id_size),
         .dedup = e->dedup,
         .count = e->attributes.count,
     };
-    hash_md5(&tools->hasher, e->body, note->body_md5);
+    hash_md5(&thread_context->hasher, e->body, note->body_md5);
     bytes_clear(hashed);
     if (e->system.count > 0) {
         attributes_put(&e->system, hashed);
-        hash_md5(&tools->hasher, slice_of(hashed->data, hashed->size),
+        hash_md5(&thread_context->hasher, slice_of(hashed->data, hashed->size),
                  note->system_md5);
         note->has_system = true;
-        kept.trace = e->system.items[0].text;
+        stored.trace = e->system.items[0].text;
         bytes_clear(hashed);
     }
     if (e->attributes.count > 0) {
         attributes_put(&e->attributes, hashed);
-        kept.attributes = slice_of(hashed->data, hashed->size);
-        hash_md5(&tools->hasher, kept.attributes, note->attributes_md5);
+        stored.attributes = slice_of(hashed->data, hashed->size);
+        hash_md5(&thread_context->hasher, stored.attributes, note->attributes_md5);
         note->has_attributes = true;
     }
-    bytes_clear(&tools->block);
-    kept_put(&kept, &tools->block);
+    bytes_clear(&thread_context->block);
+    sqs_block_put(&stored, &thread_context->block);
 }
 
 /* Every send to a FIFO queue has an id by which a repeated one is known: its own, or
  * the SHA-256 of the body, which the queue takes only with ContentBasedDeduplication.
  */
 static void
-set_dedup(struct asking *a, struct sqs_entry *e, struct call_send *send)
+set_dedup(struct request_state *a, struct sqs_entry *e, struct api_send *send)
 {
     uint8_t digest[SHA256_BYTES];
     if (e->dedup.data == NULL && a->is_fifo) {
-        hash_sha256(&a->tools->hasher, e->body, digest);
+        hash_sha256(&a->thread_context->hasher, e->body, digest);
         hash_write_hex(slice_of(digest, sizeof(digest)), (uint8_t *)send->dedup);
         e->dedup = slice_of(send->dedup, 2 * sizeof(digest));
         send->is_body_dedup = true;
@@ -170,17 +171,18 @@ set_dedup(struct asking *a, struct sqs_entry *e, struct call_send *send)
 
 /* False: no memory. */
 static bool
-fill_send(struct asking *a,
+fill_send(struct request_state *a,
           struct sqs_entry *e,
-          struct entry_note *note,
-          struct call_send *send)
+          struct saved_entry *note,
+          struct api_send *send)
 {
     set_dedup(a, e, send);
     make_block(a, e, note);
     const struct publish_parts parts = {
-        .body = wire_of(a->tools, e),
+        .body = wire_of(a->thread_context, e),
         .key = e->group,
-        .attributes = slice_of(a->tools->block.data, a->tools->block.size),
+        .attributes =
+            slice_of(a->thread_context->block.data, a->thread_context->block.size),
         .labels = {attributes_label(&e->attributes, "kind"),
                    attributes_label(&e->attributes, "topic")},
     };
@@ -190,28 +192,30 @@ fill_send(struct asking *a,
     send->attributes_size = (uint32_t)parts.attributes.size;
     send->attributes_kind = ATTRIBUTES_SQS;
     send->counted_bytes = (uint32_t)counted_size(e);
-    send->has_delay = e->delay.is_there && !a->is_fifo;
+    send->has_delay = e->delay.is_present && !a->is_fifo;
     send->publish.fields.delay_secs = send->has_delay ? (uint32_t)e->delay.value : 0;
     return true;
 }
 
-struct sqs_ask
-send_ask(struct asking *a)
+struct sqs_request_result
+send_request(struct request_state *a)
 {
     struct sqs_error error = check_batch(a);
     if (error.fault != FAULT_NONE)
-        return (struct sqs_ask){error, NULL};
-    struct call *call = call_new(CALL_SEND, a->x->conn, a->queue, a->in->entry_count);
+        return (struct sqs_request_result){error, NULL};
+    struct api_request *api_request =
+        api_request_new(API_SEND, a->x->conn, a->queue, a->in->entry_count);
     uint8_t count = 0;
-    for (unsigned i = 0; call != NULL && i < a->in->entry_count; i++) {
+    for (unsigned i = 0; api_request != NULL && i < a->in->entry_count; i++) {
         struct sqs_entry *e = a->in->entries[i];
-        struct entry_note note = {.error = check_entry(a, e)};
+        struct saved_entry note = {.error = check_entry(a, e)};
         if (note.error.fault == FAULT_NONE &&
-            !fill_send(a, e, &note, &call->send[count++])) {
-            parcel_free(&call->parcel);
-            return sqs_ask_call(NULL);
+            !fill_send(a, e, &note, &api_request->send[count++])) {
+            rpc_free(&api_request->rpc);
+            return sqs_request_ok(NULL);
         }
-        batch_note(a, &note, e);
+        batch_save_entry(a, &note, e);
     }
-    return call == NULL ? sqs_ask_call(NULL) : batch_ask(a, call, count);
+    return api_request == NULL ? sqs_request_ok(NULL)
+                               : batch_request(a, api_request, count);
 }

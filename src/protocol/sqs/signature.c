@@ -17,7 +17,7 @@
 #define SERVICE         "sqs"
 #define TERMINATOR      "aws4_request"
 #define SCOPE_PARTS     5 /* id, day, region, service, terminator */
-#define EXPIRES_MOST    604800
+#define EXPIRES_MAX     604800
 #define KEYS_IN_A_PLACE 2 /* that one hash leads to */
 
 /* The parts of a signature as they came, wherever they stood. */
@@ -148,7 +148,7 @@ read_claim(struct signature_checker *c,
         scope[2].size > SIGNATURE_REGION_BYTES || !is_text(scope[3], SERVICE) ||
         !is_text(scope[4], TERMINATOR))
         return sqs_refuse(FAULT_INCOMPLETE, NULL);
-    return sqs_fine();
+    return sqs_no_error();
 }
 
 static bool
@@ -156,33 +156,33 @@ read_seconds(struct slice text, uint64_t *ret_secs)
 {
     uint64_t value = 0;
     for (size_t i = 0; i < text.size; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9' || value > EXPIRES_MOST)
+        if (text.data[i] < '0' || text.data[i] > '9' || value > EXPIRES_MAX)
             return false;
         value = value * 10 + (uint64_t)(text.data[i] - '0');
     }
     *ret_secs = value;
-    return text.size > 0 && value <= EXPIRES_MOST;
+    return text.size > 0 && value <= EXPIRES_MAX;
 }
 
 static struct sqs_error
 check_date(const struct claim *claim, uint64_t now_ms)
 {
     uint64_t at_ms = 0;
-    uint64_t expires = EXPIRES_MOST;
-    if (http_stamp_parse(claim->date, &at_ms) != ST_OK ||
+    uint64_t expires = EXPIRES_MAX;
+    if (http_timestamp_parse(claim->date, &at_ms) != ST_OK ||
         memcmp(claim->date.data, claim->scope[1].data, SIGNATURE_DAY_BYTES) != 0 ||
         (claim->is_in_query && !read_seconds(claim->expires, &expires)))
         return sqs_refuse(FAULT_INCOMPLETE, NULL);
     if (at_ms > now_ms + SIGNATURE_LEEWAY_MS || now_ms > at_ms + SIGNATURE_LEEWAY_MS ||
         now_ms > at_ms + expires * 1000)
         return sqs_refuse(FAULT_EXPIRED, NULL);
-    return sqs_fine();
+    return sqs_no_error();
 }
 
 static bool
-is_same(const char *kept, size_t kept_size, struct slice s)
+is_same(const char *stored, size_t stored_size, struct slice s)
 {
-    return kept_size == s.size && memcmp(kept, s.data, s.size) == 0;
+    return stored_size == s.size && memcmp(stored, s.data, s.size) == 0;
 }
 
 static void
@@ -317,7 +317,7 @@ signature_check(struct signature_checker *c,
             !fits(c, &claim, secret, to_sign))
             continue;
         *ret_signer = (struct signer){key, claim.scope[2]};
-        return sqs_fine();
+        return sqs_no_error();
     }
     return sqs_refuse(FAULT_SIGNATURE, NULL);
 }

@@ -3,7 +3,7 @@
  *
  * The actions are in queue.c, send.c, receive.c and move.c, on one set of parameters
  * (input.h) and one way to write an answer (output.h). Nothing is kept here between two
- * requests but what makes the next one cheaper (struct sqs_tools). */
+ * requests but what makes the next one cheaper (struct sqs_thread_context). */
 #include "base/mem.h"
 #include "protocol/http/exchange.h"
 #include "protocol/http/header.h"
@@ -16,10 +16,10 @@
 
 #define NAMESPACE "http://queue.amazonaws.com/doc/2012-11-05/"
 #define JSON_TYPE "application/x-amz-json-1.0"
-#define RIGHTS_ANY                                                                     \
+#define PERMISSIONS_ANY                                                                \
     (ACCESS_PUBLISH | ACCESS_CONSUME | ACCESS_INSPECT | ACCESS_MANAGE | ACCESS_ADMIN)
 /* More than this is not kept from one exchange to the next. */
-#define KEPT_BYTES (256u << 10)
+#define STORED_BYTES (256u << 10)
 
 /* Where the name of the queue is that an action is about. */
 enum queue_place {
@@ -31,55 +31,62 @@ enum queue_place {
 };
 
 static const struct {
-    struct sqs_ask (*ask)(struct asking *a);
-    struct sqs_error (*answer)(struct answering *b, struct call *call);
+    struct sqs_request_result (*request)(struct request_state *a);
+    struct sqs_error (*respond)(struct response_state *b,
+                                struct api_request *api_request);
     enum queue_place place;
-    uint8_t rights; /* one of these is needed */
-    bool is_silent; /* XML has no ...Result element */
+    uint8_t permissions; /* one of these is needed */
+    bool is_silent;      /* XML has no ...Result element */
 } actions[SQS_ACTION_COUNT] = {
-    [SQS_CREATE_QUEUE] = {create_queue_ask, url_answer, IN_NAME, ACCESS_ADMIN, false},
-    [SQS_GET_QUEUE_URL] = {get_url_ask, url_answer, IN_NAME, RIGHTS_ANY, false},
-    [SQS_DELETE_QUEUE] = {delete_queue_ask, nothing_answer, IN_URL, ACCESS_ADMIN, true},
-    [SQS_LIST_QUEUES] = {list_queues_ask, list_queues_answer, IN_NOTHING, 0, false},
-    [SQS_GET_QUEUE_ATTRIBUTES] = {get_queue_ask, get_queue_answer, IN_URL, RIGHTS_ANY,
-                                  false},
-    [SQS_SET_QUEUE_ATTRIBUTES] = {set_queue_ask, nothing_answer, IN_URL,
+    [SQS_CREATE_QUEUE] = {create_queue_request, url_respond, IN_NAME, ACCESS_ADMIN,
+                          false},
+    [SQS_GET_QUEUE_URL] = {get_url_request, url_respond, IN_NAME, PERMISSIONS_ANY,
+                           false},
+    [SQS_DELETE_QUEUE] = {delete_queue_request, nothing_respond, IN_URL, ACCESS_ADMIN,
+                          true},
+    [SQS_LIST_QUEUES] = {list_queues_request, list_queues_respond, IN_NOTHING, 0,
+                         false},
+    [SQS_GET_QUEUE_ATTRIBUTES] = {get_queue_request, get_queue_respond, IN_URL,
+                                  PERMISSIONS_ANY, false},
+    [SQS_SET_QUEUE_ATTRIBUTES] = {set_queue_request, nothing_respond, IN_URL,
                                   ACCESS_MANAGE | ACCESS_ADMIN, true},
-    [SQS_PURGE_QUEUE] = {purge_ask, nothing_answer, IN_URL, ACCESS_MANAGE, true},
-    [SQS_LIST_DEAD_LETTER_SOURCE_QUEUES] = {list_sources_ask, list_queues_answer,
-                                            IN_URL, RIGHTS_ANY, false},
-    [SQS_SEND_MESSAGE] = {send_ask, batch_answer, IN_URL, ACCESS_PUBLISH, false},
-    [SQS_SEND_MESSAGE_BATCH] = {send_ask, batch_answer, IN_URL, ACCESS_PUBLISH, false},
-    [SQS_RECEIVE_MESSAGE] = {receive_ask, receive_answer, IN_URL, ACCESS_CONSUME,
+    [SQS_PURGE_QUEUE] = {purge_request, nothing_respond, IN_URL, ACCESS_MANAGE, true},
+    [SQS_LIST_DEAD_LETTER_SOURCE_QUEUES] = {list_sources_request, list_queues_respond,
+                                            IN_URL, PERMISSIONS_ANY, false},
+    [SQS_SEND_MESSAGE] = {send_request, batch_respond, IN_URL, ACCESS_PUBLISH, false},
+    [SQS_SEND_MESSAGE_BATCH] = {send_request, batch_respond, IN_URL, ACCESS_PUBLISH,
+                                false},
+    [SQS_RECEIVE_MESSAGE] = {receive_request, receive_respond, IN_URL, ACCESS_CONSUME,
                              false},
-    [SQS_DELETE_MESSAGE] = {handles_ask, batch_answer, IN_URL, ACCESS_CONSUME, true},
-    [SQS_DELETE_MESSAGE_BATCH] = {handles_ask, batch_answer, IN_URL, ACCESS_CONSUME,
-                                  false},
-    [SQS_CHANGE_MESSAGE_VISIBILITY] = {handles_ask, batch_answer, IN_URL,
+    [SQS_DELETE_MESSAGE] = {handles_request, batch_respond, IN_URL, ACCESS_CONSUME,
+                            true},
+    [SQS_DELETE_MESSAGE_BATCH] = {handles_request, batch_respond, IN_URL,
+                                  ACCESS_CONSUME, false},
+    [SQS_CHANGE_MESSAGE_VISIBILITY] = {handles_request, batch_respond, IN_URL,
                                        ACCESS_CONSUME, true},
-    [SQS_CHANGE_MESSAGE_VISIBILITY_BATCH] = {handles_ask, batch_answer, IN_URL,
+    [SQS_CHANGE_MESSAGE_VISIBILITY_BATCH] = {handles_request, batch_respond, IN_URL,
                                              ACCESS_CONSUME, false},
-    [SQS_START_MESSAGE_MOVE_TASK] = {move_start_ask, move_answer, IN_SOURCE,
+    [SQS_START_MESSAGE_MOVE_TASK] = {move_start_request, move_respond, IN_SOURCE,
                                      ACCESS_MANAGE, false},
-    [SQS_LIST_MESSAGE_MOVE_TASKS] = {move_list_ask, move_answer, IN_SOURCE, RIGHTS_ANY,
-                                     false},
-    [SQS_CANCEL_MESSAGE_MOVE_TASK] = {move_cancel_ask, move_answer, IN_TASK,
+    [SQS_LIST_MESSAGE_MOVE_TASKS] = {move_list_request, move_respond, IN_SOURCE,
+                                     PERMISSIONS_ANY, false},
+    [SQS_CANCEL_MESSAGE_MOVE_TASK] = {move_cancel_request, move_respond, IN_TASK,
                                       ACCESS_MANAGE, false},
 };
 
 /* --- What the actions share (internal.h) --- */
 
-struct sqs_ask
-sqs_ask_call(struct call *call)
+struct sqs_request_result
+sqs_request_ok(struct api_request *api_request)
 {
-    return (struct sqs_ask){{call == NULL ? FAULT_UNAVAILABLE : FAULT_NONE, NULL},
-                            call};
+    return (struct sqs_request_result){
+        {api_request == NULL ? FAULT_UNAVAILABLE : FAULT_NONE, NULL}, api_request};
 }
 
-struct sqs_ask
-sqs_ask_refuse(enum sqs_fault fault, const char *text)
+struct sqs_request_result
+sqs_request_refuse(enum sqs_fault fault, const char *text)
 {
-    return (struct sqs_ask){sqs_refuse(fault, text), NULL};
+    return (struct sqs_request_result){sqs_refuse(fault, text), NULL};
 }
 
 struct slice
@@ -96,25 +103,25 @@ sqs_is_fifo(struct slice queue)
 }
 
 bool
-sqs_is_in_range(struct sqs_number n, int64_t least, int64_t most)
+sqs_is_in_range(struct sqs_number n, int64_t min, int64_t max)
 {
-    return !n.is_there || (n.value >= least && n.value <= most);
+    return !n.is_present || (n.value >= min && n.value <= max);
 }
 
 void
-sqs_put_url(const struct answering *b, struct slice queue, struct bytes *out)
+sqs_put_url(const struct response_state *b, struct slice queue, struct bytes *out)
 {
-    bytes_put_text(out, b->notes.is_tls ? "https://" : "http://");
+    bytes_put_text(out, b->saved.is_tls ? "https://" : "http://");
     bytes_put_slice(out, b->host);
     bytes_put_text(out, "/" SQS_ACCOUNT "/");
     bytes_put_slice(out, queue);
 }
 
 void
-sqs_put_arn(const struct answering *b, struct slice queue, struct bytes *out)
+sqs_put_arn(const struct response_state *b, struct slice queue, struct bytes *out)
 {
     bytes_put_text(out, SQS_ARN);
-    bytes_put(out, b->notes.region, b->notes.region_size);
+    bytes_put(out, b->saved.region, b->saved.region_size);
     bytes_put_text(out, ":" SQS_ACCOUNT ":");
     bytes_put_slice(out, queue);
 }
@@ -184,24 +191,24 @@ refuse(struct http_exchange *x, bool is_xml, struct sqs_error error)
 }
 
 static void
-begin_response(struct answering *b)
+begin_response(struct response_state *b)
 {
-    const char *name = sqs_action_name(b->notes.action);
+    const char *name = sqs_action_name(b->saved.action);
     if (!b->out.is_xml) {
         bytes_put_u8(b->out.out, '{');
         return;
     }
     bytes_printf(b->out.out,
                  "<?xml version=\"1.0\"?>\n<%sResponse xmlns=\"" NAMESPACE "\">", name);
-    if (!actions[b->notes.action].is_silent)
+    if (!actions[b->saved.action].is_silent)
         bytes_printf(b->out.out, "<%sResult>", name);
 }
 
 static void
-end_response(struct answering *b)
+end_response(struct response_state *b)
 {
     char id[UUID_TEXT_SIZE];
-    const char *name = sqs_action_name(b->notes.action);
+    const char *name = sqs_action_name(b->saved.action);
     format_request_id(b->x, id);
     put_headers(b->x, b->out.is_xml, id);
     b->x->response.status = 200;
@@ -209,7 +216,7 @@ end_response(struct answering *b)
         bytes_put_u8(b->out.out, '}');
         return;
     }
-    if (!actions[b->notes.action].is_silent)
+    if (!actions[b->saved.action].is_silent)
         bytes_printf(b->out.out, "</%sResult>", name);
     bytes_put_text(b->out.out, "<ResponseMetadata>");
     output_text(&b->out, "RequestId", slice_of(id, sizeof(id)));
@@ -220,38 +227,40 @@ end_response(struct answering *b)
 static void
 tidy(struct bytes *b)
 {
-    if (b->capacity > KEPT_BYTES)
+    if (b->capacity > STORED_BYTES)
         bytes_fini(b);
 }
 
 /* queue: as the notes do not have it. */
 static void
-answer_for(struct http_exchange *x, struct slice queue, struct call *call)
+respond_for(struct http_exchange *x,
+            struct slice queue,
+            struct api_request *api_request)
 {
-    struct answering b = {.x = x, .tools = x->tools, .queue = queue};
-    struct reader r = reader_of(slice_of(x->notes.data, x->notes.size));
-    read_copy(&r, &b.notes, sizeof(b.notes));
-    b.host = read_slice(&r, b.notes.host_size);
+    struct response_state b = {.x = x, .thread_context = x->state, .queue = queue};
+    struct reader r = reader_of(slice_of(x->saved_state.data, x->saved_state.size));
+    read_copy(&r, &b.saved, sizeof(b.saved));
+    b.host = read_slice(&r, b.saved.host_size);
     b.more = read_slice(&r, reader_left(&r));
     assert(!r.bad);
     b.is_fifo = sqs_is_fifo(queue);
-    b.out = (struct sqs_output){.out = &x->response.body, .is_xml = b.notes.is_xml};
+    b.out = (struct sqs_output){.out = &x->response.body, .is_xml = b.saved.is_xml};
     begin_response(&b);
-    struct sqs_error error = actions[b.notes.action].answer(&b, call);
+    struct sqs_error error = actions[b.saved.action].respond(&b, api_request);
     if (error.fault == FAULT_NONE)
         end_response(&b);
     else
-        refuse(x, b.notes.is_xml, error);
-    tidy(&b.tools->scratch);
-    tidy(&b.tools->text);
-    tidy(&b.tools->block);
-    tidy(&b.tools->converted);
+        refuse(x, b.saved.is_xml, error);
+    tidy(&b.thread_context->scratch);
+    tidy(&b.thread_context->text);
+    tidy(&b.thread_context->block);
+    tidy(&b.thread_context->converted);
 }
 
 static void
-answer(struct http_exchange *x, struct call *call)
+respond(struct http_exchange *x, struct api_request *api_request)
 {
-    answer_for(x, slice_of(call->queue, call->queue_size), call);
+    respond_for(x, slice_of(api_request->queue, api_request->queue_size), api_request);
 }
 
 /* --- Asking --- */
@@ -260,7 +269,7 @@ static bool
 has_header(const struct http_request *r, const char *name)
 {
     for (size_t i = 0; i < r->header_count; i++)
-        if (head_is_same_word(r->headers[i].name, name))
+        if (header_token_equal(r->headers[i].name, name))
             return true;
     return false;
 }
@@ -296,96 +305,98 @@ find_queue(const struct sqs_input *in)
 
 /* Is there a queue to ask about, and may this key ask? */
 static struct sqs_error
-check_queue(struct asking *a)
+check_queue(struct request_state *a)
 {
     enum queue_place place = actions[a->in->action].place;
     a->queue = find_queue(a->in);
     a->is_fifo = sqs_is_fifo(a->queue);
     if (place == IN_NOTHING)
-        return sqs_fine();
+        return sqs_no_error();
     if (a->queue.size == 0)
         return place == IN_TASK
                    ? sqs_refuse(FAULT_PARAMETER, "This is no TaskHandle.")
                    : sqs_refuse(FAULT_MISSING, "The request does not name a queue.");
-    if (a->queue.size > CALL_NAME_BYTES)
+    if (a->queue.size > API_NAME_BYTES)
         return sqs_refuse(a->in->action == SQS_CREATE_QUEUE ? FAULT_PARAMETER
                           : place == IN_SOURCE              ? FAULT_NO_RESOURCE
                                                             : FAULT_NO_QUEUE,
                           NULL);
-    if (!access_judge(a->signer.key, a->queue, actions[a->in->action].rights,
+    if (!access_check(a->signer.key, a->queue, actions[a->in->action].permissions,
                       &a->verdict))
         return sqs_refuse(FAULT_DENIED, NULL);
-    return sqs_fine();
+    return sqs_no_error();
 }
 
 static void
-write_notes(struct asking *a, bool is_xml)
+write_saved(struct request_state *a, bool is_xml)
 {
     const struct http_request *r = a->x->request;
     struct slice host = http_header(r, "host");
-    struct sqs_notes notes;
-    memset(&notes, 0, sizeof(notes));
-    notes.action = a->in->action;
-    notes.is_xml = is_xml;
-    notes.is_tls = r->is_tls;
-    notes.wanted = a->wanted;
-    notes.region_size = (uint8_t)a->signer.region.size;
-    notes.host_size = (uint16_t)host.size; /* a head has 8 KiB */
-    memcpy(notes.region, a->signer.region.data, a->signer.region.size);
-    bytes_clear(&a->x->notes);
-    bytes_reserve(&a->x->notes, sizeof(notes) + notes.host_size + a->more.size);
-    bytes_put(&a->x->notes, &notes, sizeof(notes));
-    bytes_put(&a->x->notes, host.data, notes.host_size);
-    bytes_put(&a->x->notes, a->more.data, a->more.size);
+    struct sqs_saved saved;
+    memset(&saved, 0, sizeof(saved));
+    saved.action = a->in->action;
+    saved.is_xml = is_xml;
+    saved.is_tls = r->is_tls;
+    saved.wanted = a->wanted;
+    saved.region_size = (uint8_t)a->signer.region.size;
+    saved.host_size = (uint16_t)host.size; /* a head has 8 KiB */
+    memcpy(saved.region, a->signer.region.data, a->signer.region.size);
+    bytes_clear(&a->x->saved_state);
+    bytes_reserve(&a->x->saved_state, sizeof(saved) + saved.host_size + a->more.size);
+    bytes_put(&a->x->saved_state, &saved, sizeof(saved));
+    bytes_put(&a->x->saved_state, host.data, saved.host_size);
+    bytes_put(&a->x->saved_state, a->more.data, a->more.size);
 }
 
-static struct sqs_ask
-ask_action(struct asking *a, bool is_xml)
+static struct sqs_request_result
+request_action(struct request_state *a, bool is_xml)
 {
-    struct sqs_error error = signature_check(&a->tools->signatures, a->x, &a->signer);
+    struct sqs_error error =
+        signature_check(&a->thread_context->signatures, a->x, &a->signer);
     if (error.fault == FAULT_NONE)
         error = is_xml ? input_read_form(a->in, a->x->request)
                        : input_read_json(a->in, a->x->request);
     if (error.fault == FAULT_NONE)
         error = check_queue(a);
     if (error.fault != FAULT_NONE)
-        return (struct sqs_ask){error, NULL};
-    return actions[a->in->action].ask(a);
+        return (struct sqs_request_result){error, NULL};
+    return actions[a->in->action].request(a);
 }
 
-static struct call *
-ask(struct http_exchange *x)
+static struct api_request *
+request(struct http_exchange *x)
 {
-    struct sqs_tools *tools = x->tools;
+    struct sqs_thread_context *thread_context = x->state;
     bool is_xml = !has_header(x->request, "x-amz-target");
-    if (tools == NULL) {
+    if (thread_context == NULL) {
         refuse(x, is_xml, sqs_refuse(FAULT_UNAVAILABLE, NULL));
         return NULL;
     }
-    struct asking a = {.x = x, .tools = tools, .in = &tools->input};
-    struct sqs_ask asked = ask_action(&a, is_xml);
+    struct request_state a = {
+        .x = x, .thread_context = thread_context, .in = &thread_context->input};
+    struct sqs_request_result asked = request_action(&a, is_xml);
     if (asked.error.fault != FAULT_NONE) {
         refuse(x, is_xml, asked.error);
     } else {
-        write_notes(&a, is_xml);
+        write_saved(&a, is_xml);
         if (asked.call == NULL)
-            answer_for(x, a.queue, NULL);
+            respond_for(x, a.queue, NULL);
         else
             asked.call->verdict = a.verdict;
     }
-    call_set_actor(asked.call, a.signer.key, VIA_SQS);
+    api_request_set_actor(asked.call, a.signer.key, VIA_SQS);
     bytes_fini(&a.more);
     return asked.call;
 }
 
 static bool
-has_xml_notes(const struct http_exchange *x)
+has_xml_saved(const struct http_exchange *x)
 {
-    struct sqs_notes notes;
-    if (x->notes.size < sizeof(notes))
+    struct sqs_saved saved;
+    if (x->saved_state.size < sizeof(saved))
         return false;
-    memcpy(&notes, x->notes.data, sizeof(notes));
-    return notes.is_xml;
+    memcpy(&saved, x->saved_state.data, sizeof(saved));
+    return saved.is_xml;
 }
 
 /* What the server refused before it was a request that we could look at; or the core
@@ -394,7 +405,7 @@ static void
 refuse_early(struct http_exchange *x)
 {
     bool is_xml =
-        x->request != NULL ? !has_header(x->request, "x-amz-target") : has_xml_notes(x);
+        x->request != NULL ? !has_header(x->request, "x-amz-target") : has_xml_saved(x);
     bool is_ours = x->response.status >= 500;
     unsigned status = x->response.status;
     refuse(x, is_xml,
@@ -405,38 +416,38 @@ refuse_early(struct http_exchange *x)
 }
 
 static void
-tools_free(void *context)
+thread_context_free(void *context)
 {
-    struct sqs_tools *tools = context;
-    if (tools == NULL)
+    struct sqs_thread_context *thread_context = context;
+    if (thread_context == NULL)
         return;
-    signature_checker_fini(&tools->signatures);
-    hasher_fini(&tools->hasher);
-    input_fini(&tools->input);
-    bytes_fini(&tools->scratch);
-    bytes_fini(&tools->text);
-    bytes_fini(&tools->block);
-    bytes_fini(&tools->converted);
-    mem_free(tools);
+    signature_checker_fini(&thread_context->signatures);
+    hasher_fini(&thread_context->hasher);
+    input_fini(&thread_context->input);
+    bytes_fini(&thread_context->scratch);
+    bytes_fini(&thread_context->text);
+    bytes_fini(&thread_context->block);
+    bytes_fini(&thread_context->converted);
+    mem_free(thread_context);
 }
 
 static void *
-tools_new(void)
+thread_context_new(void)
 {
-    struct sqs_tools *tools = mem_calloc(1, sizeof *tools);
-    signature_checker_init(&tools->signatures, &tools->hasher);
-    if (hasher_init(&tools->hasher))
-        return tools;
-    tools_free(tools);
+    struct sqs_thread_context *thread_context = mem_calloc(1, sizeof *thread_context);
+    signature_checker_init(&thread_context->signatures, &thread_context->hasher);
+    if (hasher_init(&thread_context->hasher))
+        return thread_context;
+    thread_context_free(thread_context);
     return NULL;
 }
 
-const struct http_door http_door_sqs = {
+const struct http_handler http_handler_sqs = {
     .name = "sqs",
-    .tools_new = tools_new,
-    .tools_free = tools_free,
+    .state_new = thread_context_new,
+    .state_free = thread_context_free,
     .is_for = is_for,
-    .ask = ask,
-    .answer = answer,
+    .build_request = request,
+    .build_response = respond,
     .refuse = refuse_early,
 };

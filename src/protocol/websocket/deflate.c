@@ -18,22 +18,22 @@
 #include <string.h>
 #include <zlib.h>
 
-#define WINDOW_BITS_LEAST 9
-#define WINDOW_BITS_MOST  15
-#define PACK_LEVEL        1
-#define PACK_MEM_LEVEL    8
-#define TAIL_BYTES        4
-#define UNPACK_FIRST      4096 /* bytes tried first for the unpacked message */
+#define WINDOW_BITS_MIN 9
+#define WINDOW_BITS_MAX 15
+#define PACK_LEVEL      1
+#define PACK_MEM_LEVEL  8
+#define TAIL_BYTES      4
+#define UNPACK_FIRST    4096 /* bytes tried first for the unpacked message */
 /* zlib's sign, in data_type, that it stands between two blocks. */
-#define AT_BLOCK_END      128
+#define AT_BLOCK_END    128
 
 static const uint8_t tail[TAIL_BYTES] = {0x00, 0x00, 0xff, 0xff};
 
 struct ws_codec {
     z_stream unpack;
-    z_stream pack[WINDOW_BITS_MOST + 1]; /* by window bits */
+    z_stream pack[WINDOW_BITS_MAX + 1]; /* by window bits */
     bool has_unpack;
-    bool has_pack[WINDOW_BITS_MOST + 1];
+    bool has_pack[WINDOW_BITS_MAX + 1];
     struct bytes unpacked;
     struct bytes packed;
 };
@@ -78,7 +78,7 @@ ws_codec_free(struct ws_codec *c)
         return;
     if (c->has_unpack)
         (void)inflateEnd(&c->unpack);
-    for (int bits = WINDOW_BITS_LEAST; bits <= WINDOW_BITS_MOST; bits++)
+    for (int bits = WINDOW_BITS_MIN; bits <= WINDOW_BITS_MAX; bits++)
         if (c->has_pack[bits])
             (void)deflateEnd(&c->pack[bits]);
     bytes_fini(&c->unpacked);
@@ -94,7 +94,7 @@ begin_unpack(struct ws_codec *c)
     if (c->has_unpack)
         return inflateReset(z) == Z_OK ? z : NULL;
     *z = (z_stream){.zalloc = zlib_alloc, .zfree = zlib_free};
-    if (inflateInit2(z, -WINDOW_BITS_MOST) != Z_OK)
+    if (inflateInit2(z, -WINDOW_BITS_MAX) != Z_OK)
         return NULL;
     c->has_unpack = true;
     return z;
@@ -110,7 +110,7 @@ more_room(struct ws_codec *c, z_stream *z, size_t limit)
         capacity = out->capacity;
     if (capacity > limit)
         capacity = limit;
-    if (!room_try(out, capacity))
+    if (!bytes_try_reserve(out, capacity))
         return false;
     z->next_out = out->data + out->size;
     z->avail_out = (uInt)(capacity - out->size);
@@ -196,13 +196,13 @@ ws_pack(struct ws_codec *c,
         struct slice message,
         struct slice *ret_packed)
 {
-    assert(window_bits >= WINDOW_BITS_LEAST && window_bits <= WINDOW_BITS_MOST);
+    assert(window_bits >= WINDOW_BITS_MIN && window_bits <= WINDOW_BITS_MAX);
     if (message.size == 0 || message.size > UINT_MAX / 2)
         return false;
     /* Without its tail it must be shorter than the message: more room is not needed. */
     size_t room = message.size - 1 + TAIL_BYTES;
     z_stream *z = begin_pack(c, window_bits);
-    if (z == NULL || !room_try(&c->packed, room))
+    if (z == NULL || !bytes_try_reserve(&c->packed, room))
         return false;
     z->next_in = (Bytef *)(uintptr_t)message.data;
     z->avail_in = (uInt)message.size;

@@ -39,16 +39,17 @@ put_quoted(struct bytes *out, struct slice text, bool is_binary)
 static void
 put_facts(const struct delivery *d, struct bytes *out)
 {
-    struct fact facts[FACT_COUNT];
-    size_t count = facts_of(d->body, &d->fields, delivery_death(d), facts);
+    struct system_attribute facts[SYSTEM_ATTRIBUTE_COUNT];
+    size_t count =
+        system_attributes_of(d->body, &d->fields, delivery_dead_letter(d), facts);
     for (size_t i = 0; i < count; i++) {
-        const struct fact_info *info = fact_info(facts[i].id);
+        const struct system_attribute_info *info = system_attribute_info(facts[i].id);
         bytes_put_text(out, ",\"");
         bytes_put_text(out, info->websocket);
         bytes_put_text(out, "\":");
-        if (info->type == FACT_IS_TEXT)
+        if (info->type == SYSTEM_ATTRIBUTE_IS_TEXT)
             put_quoted(out, facts[i].text, false);
-        else if (info->type == FACT_IS_TRUE)
+        else if (info->type == SYSTEM_ATTRIBUTE_IS_TRUE)
             bytes_put_slice(out, facts[i].text);
         else
             bytes_put_decimal(out, facts[i].number);
@@ -133,7 +134,7 @@ message_frame_size(const struct message_view *view)
 }
 
 void
-notice_format(const struct notice *notice, struct bytes *out)
+revocation_format(const struct revocation *notice, struct bytes *out)
 {
     char id[UUID_TEXT_SIZE];
     uuid_format(&notice->id, id);

@@ -15,9 +15,9 @@
 
 #include <string.h>
 
-#define WINDOW_BITS_LEAST 8 /* RFC 7692; 8 is more than zlib can do for us */
-#define WINDOW_BITS_MOST  15
-#define VALUE_MAX         8 /* longer than any value that counts */
+#define WINDOW_BITS_MIN 8 /* RFC 7692; 8 is more than zlib can do for us */
+#define WINDOW_BITS_MAX 15
+#define VALUE_MAX       8 /* longer than any value that counts */
 
 struct cursor {
     const uint8_t *at;
@@ -34,7 +34,7 @@ struct parameter {
 /* The parameters of one offer, and whether it can still be taken. */
 struct offer {
     bool is_deflate;
-    bool is_good;
+    bool is_valid;
     bool has_server_bits;
     bool has_client_bits;
     bool has_server_no_context;
@@ -65,7 +65,7 @@ static bool
 take_token(struct cursor *c, struct slice *ret_token)
 {
     const uint8_t *start = c->at;
-    while (c->at < c->end && head_is_token_char(*c->at))
+    while (c->at < c->end && header_is_token_char(*c->at))
         c->at++;
     *ret_token = slice_of(start, (size_t)(c->at - start));
     return ret_token->size > 0;
@@ -87,7 +87,7 @@ take_quoted(struct cursor *c, struct parameter *p)
     while (c->at < c->end && *c->at != '"') {
         if (*c->at == '\\' && ++c->at == c->end)
             return false;
-        if (!head_is_token_char(*c->at))
+        if (!header_is_token_char(*c->at))
             return false;
         keep_char(p, *c->at++);
     }
@@ -135,16 +135,16 @@ set_once(bool *flag)
 static bool
 use_parameter(struct offer *o, const struct parameter *p)
 {
-    if (head_is_same_word(p->name, "server_no_context_takeover"))
+    if (header_token_equal(p->name, "server_no_context_takeover"))
         return set_once(&o->has_server_no_context) && !p->has_value;
-    if (head_is_same_word(p->name, "client_no_context_takeover"))
+    if (header_token_equal(p->name, "client_no_context_takeover"))
         return set_once(&o->has_client_no_context) && !p->has_value;
-    if (head_is_same_word(p->name, "client_max_window_bits"))
+    if (header_token_equal(p->name, "client_max_window_bits"))
         return set_once(&o->has_client_bits) && (!p->has_value || window_bits(p) != 0);
-    if (!head_is_same_word(p->name, "server_max_window_bits"))
+    if (!header_token_equal(p->name, "server_max_window_bits"))
         return false;
     o->server_bits = p->has_value ? window_bits(p) : 0;
-    return set_once(&o->has_server_bits) && o->server_bits > WINDOW_BITS_LEAST;
+    return set_once(&o->has_server_bits) && o->server_bits > WINDOW_BITS_MIN;
 }
 
 /* False: not the grammar. */
@@ -155,16 +155,16 @@ read_offer(struct cursor *c, struct offer *o)
     skip_blanks(c);
     if (!take_token(c, &name))
         return false;
-    *o = (struct offer){.is_deflate = head_is_same_word(name, "permessage-deflate"),
-                        .is_good = true};
+    *o = (struct offer){.is_deflate = header_token_equal(name, "permessage-deflate"),
+                        .is_valid = true};
     while (take(c, ';')) {
         struct parameter p = {0};
         if (!take_token(c, &p.name))
             return false;
         if (take(c, '=') && !take_value(c, &p))
             return false;
-        if (o->is_deflate && o->is_good)
-            o->is_good = use_parameter(o, &p);
+        if (o->is_deflate && o->is_valid)
+            o->is_valid = use_parameter(o, &p);
     }
     return true;
 }
@@ -178,10 +178,10 @@ extensions_read(struct slice value, struct deflate_offer *offer)
         struct offer o;
         if (!read_offer(&c, &o))
             return;
-        if (o.is_deflate && o.is_good && !found.is_taken) {
+        if (o.is_deflate && o.is_valid && !found.is_taken) {
             found.is_taken = true;
             found.has_server_bits = o.has_server_bits;
-            found.server_bits = o.has_server_bits ? o.server_bits : WINDOW_BITS_MOST;
+            found.server_bits = o.has_server_bits ? o.server_bits : WINDOW_BITS_MAX;
         }
     } while (take(&c, ','));
     if (c.at == c.end)

@@ -12,14 +12,14 @@ request_read_json(struct request_parser *p, bool is_text, struct slice payload)
 }
 
 bool
-field_whole(const struct json_member *m,
-            int64_t least,
-            int64_t most,
-            uint32_t *ret_value)
+field_integer(const struct json_member *m,
+              int64_t min,
+              int64_t max,
+              uint32_t *ret_value)
 {
     int64_t value;
-    if (m == NULL || m->type != JSON_NUMBER || json_whole(m->value, &value) != ST_OK ||
-        value < least || value > most)
+    if (m == NULL || m->type != JSON_NUMBER ||
+        json_integer(m->value, &value) != ST_OK || value < min || value > max)
         return false;
     *ret_value = (uint32_t)value;
     return true;
@@ -80,7 +80,7 @@ field_context(const struct json_member *m, uint16_t *code)
 struct request *
 request_refused(uint64_t conn, struct slice context, uint16_t code, bool ends)
 {
-    struct request *r = request_new(PARCEL_REFUSED, conn, context);
+    struct request *r = request_new(RPC_REFUSED, conn, context);
     if (r == NULL)
         return NULL;
     r->code = code;

@@ -25,10 +25,10 @@ code_add(uint16_t *code, uint16_t other)
 /* All of these: m may be NULL, for a field that is not there; then they say no. */
 
 /* A whole number, which may be written 1.0 or 1e0, from least to most. */
-bool field_whole(const struct json_member *m,
-                 int64_t least,
-                 int64_t most,
-                 uint32_t *ret_value);
+bool field_integer(const struct json_member *m,
+                   int64_t min,
+                   int64_t max,
+                   uint32_t *ret_value);
 bool field_bool(const struct json_member *m, bool *ret_value);
 /* A text of at most max bytes, unescaped, without lone surrogates. *ret_text is
  * borrowed from the request or from p->scratch, until the next such call. */
@@ -60,15 +60,15 @@ struct request *
 request_refused(uint64_t conn, struct slice context, uint16_t code, bool ends) MUST_USE;
 
 struct request *request_parse_publish(struct request_parser *p,
-                                      const struct speaker *speaker,
+                                      const struct request_source *source,
                                       bool is_text,
                                       struct slice payload) MUST_USE;
 struct request *request_parse_subscriber(struct request_parser *p,
-                                         const struct speaker *speaker,
+                                         const struct request_source *source,
                                          bool is_text,
                                          struct slice payload) MUST_USE;
 struct request *request_parse_admin(struct request_parser *p,
-                                    const struct speaker *speaker,
+                                    const struct request_source *source,
                                     bool is_text,
                                     struct slice payload) MUST_USE;
 

@@ -28,21 +28,21 @@
 #include <assert.h>
 #include <string.h>
 
-#define HEAD_START      2
-#define HEAD_MAX        14
-#define MASK_BYTES      4
-#define KEPT_IDLE_BYTES 4096 /* a larger empty buffer is freed */
-#define PENDING_FIRST   64
+#define HEADER_START      2
+#define HEADER_MAX        14
+#define MASK_BYTES        4
+#define STORED_IDLE_BYTES 4096 /* a larger empty buffer is freed */
+#define PENDING_FIRST     64
 
 /* How much longer than the message its packed form may be, for clients that pack badly:
  * an eighth (literals of nine bits) and some for block heads. */
 #define PACKED_SLACK_BYTES(max) ((max) / 8 + 1024)
 
-struct head {
+struct header {
     uint8_t opcode;
     bool is_final;
-    bool is_packed; /* RSV1 */
-    bool is_whole;  /* all of the head was there: what follows counts */
+    bool is_packed;   /* RSV1 */
+    bool is_complete; /* all of the head was there: what follows counts */
     uint8_t size;
     uint64_t length;
     uint8_t mask[MASK_BYTES];
@@ -103,7 +103,7 @@ ws_decoder_memory_bytes(const struct ws_decoder *d)
 static void
 empty_buffer(struct bytes *b)
 {
-    if (b->capacity > KEPT_IDLE_BYTES)
+    if (b->capacity > STORED_IDLE_BYTES)
         bytes_fini(b);
     else
         bytes_clear(b);
@@ -142,10 +142,10 @@ fail(struct ws_decoder *d, uint16_t close_code)
 
 /* Bytes of the head, from its first two. */
 static size_t
-head_size(const uint8_t *p)
+header_size(const uint8_t *p)
 {
     uint8_t length = p[1] & 0x7f;
-    return HEAD_START + MASK_BYTES + (length < 126 ? 0u : length == 126 ? 2u : 8u);
+    return HEADER_START + MASK_BYTES + (length < 126 ? 0u : length == 126 ? 2u : 8u);
 }
 
 /* What the first two bytes must not be (RFC 6455 section 5.2); the close code or 0. */
@@ -172,10 +172,10 @@ check_start(const struct ws_decoder *d, const uint8_t *p)
 /* A length that is not the shortest form, or has its top bit set, breaks the protocol;
  * one that makes the message too long needs no further byte. */
 static uint16_t
-check_length(const struct ws_decoder *d, const struct head *h, size_t max_bytes)
+check_length(const struct ws_decoder *d, const struct header *h, size_t max_bytes)
 {
-    if ((h->size == HEAD_START + MASK_BYTES + 2 && h->length < 126) ||
-        (h->size == HEAD_MAX && (h->length <= 0xffff || h->length >> 63 != 0)))
+    if ((h->size == HEADER_START + MASK_BYTES + 2 && h->length < 126) ||
+        (h->size == HEADER_MAX && (h->length <= 0xffff || h->length >> 63 != 0)))
         return WS_CODE_PROTOCOL;
     if (is_control(h->opcode))
         return 0;
@@ -189,54 +189,54 @@ check_length(const struct ws_decoder *d, const struct head *h, size_t max_bytes)
 
 /* Reads what there is of a head and says what is wrong with it already. */
 static uint16_t
-read_head(const struct ws_decoder *d,
-          const uint8_t *p,
-          size_t size,
-          size_t max_bytes,
-          struct head *ret_head)
+read_header(const struct ws_decoder *d,
+            const uint8_t *p,
+            size_t size,
+            size_t max_bytes,
+            struct header *ret_header)
 {
-    struct head h = {.is_whole = false};
+    struct header h = {.is_complete = false};
     uint16_t code = 0;
-    if (size >= HEAD_START)
+    if (size >= HEADER_START)
         code = check_start(d, p);
-    if (code == 0 && size >= HEAD_START && size >= head_size(p)) {
+    if (code == 0 && size >= HEADER_START && size >= header_size(p)) {
         h.opcode = p[0] & 0x0f;
         h.is_final = (p[0] & 0x80) != 0;
         h.is_packed = (p[0] & 0x40) != 0;
-        h.is_whole = true;
-        h.size = (uint8_t)head_size(p);
+        h.is_complete = true;
+        h.size = (uint8_t)header_size(p);
         h.length = p[1] & 0x7f;
         if (h.length >= 126) {
             size_t count = h.length == 126 ? 2 : 8;
             h.length = 0;
             for (size_t i = 0; i < count; i++)
-                h.length = h.length << 8 | p[HEAD_START + i];
+                h.length = h.length << 8 | p[HEADER_START + i];
         }
         memcpy(h.mask, p + h.size - MASK_BYTES, MASK_BYTES);
         code = check_length(d, &h, max_bytes);
     }
-    *ret_head = h;
+    *ret_header = h;
     return code;
 }
 
 size_t
-ws_message_most_bytes(const struct ws_decoder *d, size_t max_message_bytes)
+ws_message_max_bytes(const struct ws_decoder *d, size_t max_message_bytes)
 {
-    struct head h = {.is_whole = false};
+    struct header h = {.is_complete = false};
     if (d->opcode == 0 &&
-        read_head(d, d->pending.data, d->pending.size, max_message_bytes, &h) == 0 &&
-        h.is_whole && h.is_final && !h.is_packed)
+        read_header(d, d->pending.data, d->pending.size, max_message_bytes, &h) == 0 &&
+        h.is_complete && h.is_final && !h.is_packed)
         return h.size + (size_t)h.length;
     return max_message_bytes;
 }
 
-typedef uint8_t lane __attribute__((vector_size(16)));
+typedef uint8_t subqueue __attribute__((vector_size(16)));
 
 /* Sixteen bytes at a time: the mask's period divides that. */
 static void
 unmask(uint8_t *p, size_t size, const uint8_t mask[MASK_BYTES])
 {
-    lane m, v[4];
+    subqueue m, v[4];
     for (size_t i = 0; i < sizeof(m); i += MASK_BYTES)
         memcpy((uint8_t *)&m + i, mask, MASK_BYTES);
     size_t at = 0;
@@ -328,7 +328,7 @@ keep_fragment(struct ws_decoder *d, struct slice payload)
     size_t size = d->message.size + payload.size;
     size_t doubled = d->message.capacity * 2;
     if (size > d->message.capacity &&
-        !room_try(&d->message, size > doubled ? size : doubled))
+        !bytes_try_reserve(&d->message, size > doubled ? size : doubled))
         return false;
     bytes_put_slice(&d->message, payload);
     return true;
@@ -338,7 +338,7 @@ keep_fragment(struct ws_decoder *d, struct slice payload)
 static struct ws_event
 fragment_event(struct ws_decoder *d,
                struct input *in,
-               const struct head *h,
+               const struct header *h,
                struct slice payload)
 {
     if (h->opcode != WS_CONTINUATION) {
@@ -369,7 +369,7 @@ fragment_event(struct ws_decoder *d,
 static struct ws_event
 frame_event(struct ws_decoder *d,
             struct input *in,
-            const struct head *h,
+            const struct header *h,
             uint8_t *frame)
 {
     uint8_t *payload = frame + h->size;
@@ -397,7 +397,7 @@ fill_pending(struct ws_decoder *d, struct input *in, size_t want, size_t frame)
         capacity = frame;
     if (capacity < b->size + count)
         capacity = b->size + count;
-    if (b->size + count > b->capacity && !room_try(b, capacity))
+    if (b->size + count > b->capacity && !bytes_try_reserve(b, capacity))
         return ST_NOMEM;
     bytes_put(b, in->data + in->used, count);
     in->used += count;
@@ -409,15 +409,15 @@ static struct ws_event
 pending_event(struct ws_decoder *d, struct input *in)
 {
     struct bytes *b = &d->pending;
-    struct head h = {.is_whole = false};
-    enum status status = fill_pending(d, in, HEAD_START, PENDING_FIRST);
-    uint16_t code = read_head(d, b->data, b->size, in->max_bytes, &h);
-    if (status == ST_OK && code == 0 && !h.is_whole) {
-        status = fill_pending(d, in, head_size(b->data), PENDING_FIRST);
-        code = read_head(d, b->data, b->size, in->max_bytes, &h);
+    struct header h = {.is_complete = false};
+    enum status status = fill_pending(d, in, HEADER_START, PENDING_FIRST);
+    uint16_t code = read_header(d, b->data, b->size, in->max_bytes, &h);
+    if (status == ST_OK && code == 0 && !h.is_complete) {
+        status = fill_pending(d, in, header_size(b->data), PENDING_FIRST);
+        code = read_header(d, b->data, b->size, in->max_bytes, &h);
     }
     if (status == ST_OK && code == 0) {
-        assert(h.is_whole);
+        assert(h.is_complete);
         size_t frame = h.size + (size_t)h.length;
         status = fill_pending(d, in, frame, frame);
     }
@@ -437,13 +437,13 @@ next_event(struct ws_decoder *d, struct input *in)
 {
     uint8_t *at = in->data + in->used;
     size_t left = in->size - in->used;
-    struct head h;
+    struct header h;
     if (d->pending.size > 0)
         return pending_event(d, in);
-    uint16_t code = read_head(d, at, left, in->max_bytes, &h);
+    uint16_t code = read_header(d, at, left, in->max_bytes, &h);
     if (code != 0)
         return fail(d, code);
-    if (!h.is_whole || h.length > left - h.size)
+    if (!h.is_complete || h.length > left - h.size)
         return pending_event(d, in);
     in->used += h.size + (size_t)h.length;
     return frame_event(d, in, &h, at);

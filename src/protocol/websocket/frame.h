@@ -38,7 +38,7 @@ void ws_codec_free(struct ws_codec *c);
 /* What was unpacked last held a password: wipes it. */
 void ws_codec_forget(struct ws_codec *c);
 
-#define WS_PACK_LEAST 256
+#define WS_PACK_MIN 256
 
 struct ws_decoder {
     struct bytes pending; /* a frame's head or payload that is not whole yet */
@@ -88,7 +88,7 @@ bool ws_is_within_message(const struct ws_decoder *d);
 bool ws_has_begun_message(const struct ws_decoder *d);
 /* As long as the message that has begun can become; it is no longer than
  * max_message_bytes when it is unpacked. */
-size_t ws_message_most_bytes(const struct ws_decoder *d, size_t max_message_bytes);
+size_t ws_message_max_bytes(const struct ws_decoder *d, size_t max_message_bytes);
 size_t ws_decoder_memory_bytes(const struct ws_decoder *d);
 
 /* Appends a whole server frame. */
@@ -107,7 +107,7 @@ void ws_encode_end_around(struct bytes *out,
                           bool is_packed,
                           size_t elsewhere);
 /* Like ws_encode_end, compressed when that makes it smaller (window_bits 9..15);
- * payloads of less than WS_PACK_LEAST bytes are not tried. */
+ * payloads of less than WS_PACK_MIN bytes are not tried. */
 void ws_encode_end_deflate(struct bytes *out,
                            size_t begin,
                            enum ws_opcode opcode,

@@ -6,19 +6,19 @@
 #include <assert.h>
 #include <string.h>
 
-#define FINAL     0x80
-#define PACKED    0x40 /* RSV1 */
-#define HEAD_ROOM 4    /* right for 126 to 65535 bytes of payload */
-#define HEAD_MOST 10
+#define FINAL       0x80
+#define PACKED      0x40 /* RSV1 */
+#define HEADER_ROOM 4    /* right for 126 to 65535 bytes of payload */
+#define HEADER_MAX  10
 
 static size_t
-head_size(size_t payload_size)
+header_size(size_t payload_size)
 {
-    return payload_size < 126 ? 2 : payload_size <= 0xffff ? 4 : HEAD_MOST;
+    return payload_size < 126 ? 2 : payload_size <= 0xffff ? 4 : HEADER_MAX;
 }
 
 static void
-write_head(uint8_t *at, uint8_t first, size_t payload_size)
+write_header(uint8_t *at, uint8_t first, size_t payload_size)
 {
     at[0] = first;
     if (payload_size < 126) {
@@ -34,11 +34,11 @@ write_head(uint8_t *at, uint8_t first, size_t payload_size)
 static void
 put_frame(struct bytes *out, uint8_t first, struct slice payload)
 {
-    size_t head = head_size(payload.size);
-    uint8_t *at = bytes_extend(out, head + payload.size);
-    write_head(at, first, payload.size);
+    size_t header = header_size(payload.size);
+    uint8_t *at = bytes_extend(out, header + payload.size);
+    write_header(at, first, payload.size);
     if (payload.size > 0)
-        memcpy(at + head, payload.data, payload.size);
+        memcpy(at + header, payload.data, payload.size);
 }
 
 void
@@ -51,22 +51,22 @@ size_t
 ws_encode_begin(struct bytes *out)
 {
     size_t begin = out->size;
-    (void)bytes_extend(out, HEAD_ROOM);
+    (void)bytes_extend(out, HEADER_ROOM);
     return begin;
 }
 
 static inline void
 end_frame(struct bytes *out, size_t begin, uint8_t first, size_t elsewhere)
 {
-    assert(out->size >= begin + HEAD_ROOM);
-    size_t size = out->size - begin - HEAD_ROOM;
-    size_t head = head_size(size + elsewhere);
-    if (head != HEAD_ROOM) {
-        bytes_reserve(out, HEAD_MOST);
-        memmove(out->data + begin + head, out->data + begin + HEAD_ROOM, size);
-        out->size = begin + head + size;
+    assert(out->size >= begin + HEADER_ROOM);
+    size_t size = out->size - begin - HEADER_ROOM;
+    size_t header = header_size(size + elsewhere);
+    if (header != HEADER_ROOM) {
+        bytes_reserve(out, HEADER_MAX);
+        memmove(out->data + begin + header, out->data + begin + HEADER_ROOM, size);
+        out->size = begin + header + size;
     }
-    write_head(out->data + begin, first, size + elsewhere);
+    write_header(out->data + begin, first, size + elsewhere);
 }
 
 void
@@ -93,12 +93,11 @@ ws_encode_end_deflate(struct bytes *out,
                       struct ws_codec *codec,
                       uint8_t window_bits)
 {
-    assert(out->size >= begin + HEAD_ROOM);
+    assert(out->size >= begin + HEADER_ROOM);
     struct slice payload =
-        slice_of(out->data + begin + HEAD_ROOM, out->size - begin - HEAD_ROOM);
+        slice_of(out->data + begin + HEADER_ROOM, out->size - begin - HEADER_ROOM);
     struct slice packed;
-    if (payload.size < WS_PACK_LEAST ||
-        !ws_pack(codec, window_bits, payload, &packed)) {
+    if (payload.size < WS_PACK_MIN || !ws_pack(codec, window_bits, payload, &packed)) {
         ws_encode_end(out, begin, opcode);
         return;
     }

@@ -21,7 +21,7 @@
 #define ACCEPT_SIZE 28 /* 20 bytes in base64 */
 
 /* What the headers said so far. */
-struct head {
+struct header {
     struct slice path;
     struct slice host;
     struct slice key;
@@ -36,7 +36,7 @@ struct head {
 };
 
 static bool
-is_good_key(struct slice key)
+is_valid_key(struct slice key)
 {
     return key.size == KEY_SIZE && key.data[KEY_SIZE - 1] == '=' &&
            key.data[KEY_SIZE - 2] == '=' && base64_is_valid(key);
@@ -44,43 +44,43 @@ is_good_key(struct slice key)
 
 /* False: the request is refused. */
 static bool
-use_header(struct head *h, struct slice name, struct slice value)
+use_header(struct header *h, struct slice name, struct slice value)
 {
-    if (head_is_same_word(name, "host"))
-        return ++h->hosts == 1 && head_split_host(value, &h->host);
-    if (head_is_same_word(name, "upgrade")) {
-        h->has_upgrade = h->has_upgrade || head_list_has(value, "websocket");
+    if (header_token_equal(name, "host"))
+        return ++h->hosts == 1 && header_split_host(value, &h->host);
+    if (header_token_equal(name, "upgrade")) {
+        h->has_upgrade = h->has_upgrade || header_list_has(value, "websocket");
         return true;
     }
-    if (head_is_same_word(name, "connection")) {
-        h->has_connection = h->has_connection || head_list_has(value, "upgrade");
+    if (header_token_equal(name, "connection")) {
+        h->has_connection = h->has_connection || header_list_has(value, "upgrade");
         return true;
     }
-    if (head_is_same_word(name, "sec-websocket-version"))
+    if (header_token_equal(name, "sec-websocket-version"))
         return ++h->versions == 1 && slice_equal(value, slice_of("13", 2));
-    if (head_is_same_word(name, "sec-websocket-key")) {
+    if (header_token_equal(name, "sec-websocket-key")) {
         h->key = value;
-        return ++h->keys == 1 && is_good_key(value);
+        return ++h->keys == 1 && is_valid_key(value);
     }
-    if (head_is_same_word(name, "origin")) {
+    if (header_token_equal(name, "origin")) {
         h->origin = value;
         return ++h->origins == 1;
     }
-    if (head_is_same_word(name, "sec-websocket-extensions")) {
+    if (header_token_equal(name, "sec-websocket-extensions")) {
         extensions_read(value, &h->deflate);
         return true;
     }
-    if (head_is_same_word(name, "content-length"))
+    if (header_token_equal(name, "content-length"))
         return slice_equal(value, slice_of("0", 1));
-    return !head_is_same_word(name, "transfer-encoding");
+    return !header_token_equal(name, "transfer-encoding");
 }
 
 static bool
-read_header(struct head *h, struct slice line)
+read_header(struct header *h, struct slice line)
 {
     struct slice name;
     struct slice value;
-    return head_split_line(line, &name, &value) && use_header(h, name, value);
+    return header_split_line(line, &name, &value) && use_header(h, name, value);
 }
 
 static bool
@@ -98,12 +98,12 @@ read_request_line(struct slice line, struct slice *ret_path)
 
 /* head: from the request line to the CR LF of the last header. */
 static bool
-read_head(struct slice head, struct head *h)
+read_head(struct slice header, struct header *h)
 {
-    if (!read_request_line(head_next_line(&head), &h->path))
+    if (!read_request_line(header_next_line(&header), &h->path))
         return false;
-    for (unsigned count = 0; head.size > 0; count++)
-        if (count == LIMIT_HTTP_HEADERS || !read_header(h, head_next_line(&head)))
+    for (unsigned count = 0; header.size > 0; count++)
+        if (count == LIMIT_HTTP_HEADERS || !read_header(h, header_next_line(&header)))
             return false;
     return h->hosts == 1 && h->keys == 1 && h->versions == 1 && h->has_upgrade &&
            h->has_connection;
@@ -112,16 +112,17 @@ read_head(struct slice head, struct head *h)
 enum http_outcome
 http_parse(struct slice data, struct http_upgrade *ret_upgrade, size_t *ret_used)
 {
-    size_t seen = data.size < LIMIT_HTTP_HEAD_BYTES ? data.size : LIMIT_HTTP_HEAD_BYTES;
+    size_t seen =
+        data.size < LIMIT_HTTP_HEADER_BYTES ? data.size : LIMIT_HTTP_HEADER_BYTES;
     const uint8_t *end = seen == 0 ? NULL : memmem(data.data, seen, "\r\n\r\n", 4);
-    struct slice head =
+    struct slice header =
         slice_of(data.data, end == NULL ? seen : (size_t)(end - data.data) + 2);
-    if (head_is_hopeless(head))
+    if (header_is_invalid(header))
         return HTTP_REFUSE;
     if (end == NULL)
-        return seen == LIMIT_HTTP_HEAD_BYTES ? HTTP_REFUSE : HTTP_NEED_MORE;
-    struct head h = {0};
-    if (!read_head(head, &h))
+        return seen == LIMIT_HTTP_HEADER_BYTES ? HTTP_REFUSE : HTTP_NEED_MORE;
+    struct header h = {0};
+    if (!read_head(header, &h))
         return HTTP_REFUSE;
     *ret_upgrade = (struct http_upgrade){
         .host = h.host,
@@ -132,7 +133,7 @@ http_parse(struct slice data, struct http_upgrade *ret_upgrade, size_t *ret_used
         .server_max_window_bits = h.deflate.is_taken ? h.deflate.server_bits : 15,
         .reply_window_bits = h.deflate.has_server_bits,
     };
-    *ret_used = head.size + 2;
+    *ret_used = header.size + 2;
     return HTTP_UPGRADE;
 }
 

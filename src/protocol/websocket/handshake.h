@@ -21,7 +21,7 @@ struct http_upgrade {
     bool reply_window_bits;         /* it must stand in the response */
 };
 
-/* data: what has come so far, at most LIMIT_HTTP_HEAD_BYTES (more without an end is
+/* data: what has come so far, at most LIMIT_HTTP_HEADER_BYTES (more without an end is
  * HTTP_REFUSE). ret_used: bytes of the request. Bytes that cannot begin an HTTP request
  * are refused at once. */
 enum http_outcome

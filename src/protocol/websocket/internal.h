@@ -17,7 +17,7 @@ struct packed_body {
 };
 
 /* Of a thread. */
-struct websocket_tools {
+struct websocket_thread_context {
     struct websocket_options options;
     struct request_parser *parser;
     struct ws_codec *codec;
@@ -32,11 +32,11 @@ struct websocket {
         WEBSOCKET_OPEN,
     } phase;
     uint32_t queue;
-    size_t head_bytes;     /* of the HTTP request, looked at so far */
+    size_t header_bytes;   /* of the HTTP request, looked at so far */
     uint8_t window_bits;   /* of deflate; 0 = not agreed */
     uint16_t closing_code; /* of the client's close frame, answered after all replies
                               that are due; 0 = none */
-    struct speaker speaker;
+    struct request_source source;
     struct login *login;
     struct ws_decoder decoder;
 };
@@ -44,7 +44,7 @@ struct websocket {
 /* upgrade.c: returns how many bytes the HTTP request took; 0: it is not whole. */
 size_t websocket_upgrade(struct stream *s, const uint8_t *data, size_t size);
 /* send.c: protocol.give(). */
-void websocket_give(struct stream *s, struct parcel *parcel);
+void websocket_deliver(struct stream *s, struct rpc_msg *rpc);
 
 /* A small frame. */
 static inline void

@@ -7,7 +7,7 @@
 const char *
 reason_setting_name(enum setting_id id)
 {
-    return id < SETTING_MANUAL_COUNT ? setting_info(id)->name : "messages-memory-used";
+    return id < SETTING_BASE_COUNT ? setting_info(id)->name : "messages-memory-used";
 }
 
 /* "2026-11-30T12:00:00Z". The civil date by counting days in eras of 400 years that
@@ -33,7 +33,7 @@ put_time(struct bytes *out, uint64_t secs)
 static bool
 is_command(const struct request *r, enum admin_command command)
 {
-    return r->parcel.kind == PARCEL_ADMIN && r->admin->command == command;
+    return r->rpc.kind == RPC_ADMIN && r->admin->command == command;
 }
 
 static bool
@@ -45,11 +45,11 @@ is_bulk(const struct request *r)
 static void
 put_setting_range(const struct reply *reply, struct bytes *out)
 {
-    if (reply->setting >= SETTING_MANUAL_COUNT)
+    if (reply->setting >= SETTING_BASE_COUNT)
         return;
     const struct setting_info *info = setting_info(reply->setting);
     bytes_printf(out, "Invalid %s. Must be between %llu and %llu.", info->name,
-                 (unsigned long long)info->least, (unsigned long long)info->most);
+                 (unsigned long long)info->min, (unsigned long long)info->max);
 }
 
 void
@@ -76,7 +76,7 @@ reason_put(const struct request *request, struct bytes *out)
         if (reply->number != 0)
             bytes_printf(out,
                          "Count must be a value between 1 and %d (both inclusive).",
-                         is_bulk(request) ? LIMIT_SWEEP_MESSAGES : LIMIT_LIST_COUNT);
+                         is_bulk(request) ? LIMIT_BULK_MESSAGES : LIMIT_LIST_COUNT);
         break;
     case FAILURE_SETTING:
         put_setting_range(reply, out);

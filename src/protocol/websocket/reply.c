@@ -142,10 +142,10 @@ put_message(const struct reply *reply, struct bytes *out)
     } else {
         struct dead_delivery d = {{.id = view->id,
                                    .has_id = true,
-                                   .has_death = true,
+                                   .has_dead_letter = true,
                                    .body = view->body,
                                    .fields = view->fields},
-                                  view->death};
+                                  view->dead_letter};
         delivery_format(&d.delivery, out);
     }
     put_number_field(out, ",\"len\":", message_frame_size(view));
@@ -177,13 +177,13 @@ static void
 put_config(const struct reply *reply, struct bytes *out)
 {
     bytes_put_text(out, SUCCESS);
-    for (int i = 0; i < SETTING_MANUAL_COUNT; i++) {
+    for (int i = 0; i < SETTING_BASE_COUNT; i++) {
         const struct setting_info *info = setting_info((enum setting_id)i);
         put_setting(out, info->name, info->is_writable, reply->config[i],
                     i == SETTING_LOG_LEVEL);
         if (i == SETTING_MAX_MESSAGES_MEMORY) /* the manual's place for it */
-            put_setting(out, reason_setting_name(SETTING_MANUAL_COUNT), false,
-                        reply->config[SETTING_MANUAL_COUNT], false);
+            put_setting(out, reason_setting_name(SETTING_BASE_COUNT), false,
+                        reply->config[SETTING_BASE_COUNT], false);
     }
 }
 
@@ -194,7 +194,7 @@ put_stats(const struct reply *reply, struct bytes *out)
     bytes_reserve(out, (size_t)reply->row_count * HISTORY_ROW_MAX + 1);
     uint8_t *at = out->data + out->size;
     for (uint32_t i = 0; i < reply->row_count; i++) {
-        const struct history_view *row = &reply->history[i];
+        const struct stats_row_view *row = &reply->history[i];
         at = put_decimal(at, row->at_secs);
         for (size_t c = 0; c < STATS_COLUMNS; c++)
             at = put_column(at, row->columns[c]);
@@ -210,7 +210,7 @@ put_usage(const struct reply *reply, const struct reply_names *names, struct byt
 {
     bytes_put_text(out, SUCCESS ",\"csv\":\"");
     for (uint32_t i = 0; i < reply->row_count; i++) {
-        const struct history_view *row = &reply->history[i];
+        const struct stats_row_view *row = &reply->history[i];
         bytes_put_decimal(out, row->at_secs);
         for (size_t c = 0; c < USAGE_FIGURES; c++) {
             bytes_put_u8(out, ',');
@@ -243,22 +243,22 @@ put_bulk(const struct reply *reply, struct bytes *out)
 
 /* Rows of: time in ms (empty: not known), event, reason, session (empty: none). */
 static void
-put_story(const struct message_story *story, struct bytes *out)
+put_history_report(const struct history_report *history_report, struct bytes *out)
 {
-    put_id_field(out, SUCCESS ",\"id\":\"", &story->id, "\"");
-    bytes_printf(out, ",\"state\":\"%s\"", story->place);
-    put_number_field(out, ",\"deliveries\":", story->deliveries);
-    put_number_field(out, ",\"dropped\":", story->dropped);
-    if (story->lease_until_ms != 0)
-        put_number_field(out, ",\"leaseuntil\":", story->lease_until_ms);
-    if (story->text_size > 0) {
+    put_id_field(out, SUCCESS ",\"id\":\"", &history_report->id, "\"");
+    bytes_printf(out, ",\"state\":\"%s\"", history_report->state);
+    put_number_field(out, ",\"deliveries\":", history_report->deliveries);
+    put_number_field(out, ",\"dropped\":", history_report->dropped);
+    if (history_report->lease_until_ms != 0)
+        put_number_field(out, ",\"leaseuntil\":", history_report->lease_until_ms);
+    if (history_report->text_size > 0) {
         bytes_put_text(out, ",\"text\":\"");
-        json_escape(out, slice_of(story->text, story->text_size));
+        json_escape(out, slice_of(history_report->text, history_report->text_size));
         bytes_put_u8(out, '"');
     }
     bytes_put_text(out, ",\"csv\":\"");
-    for (uint32_t i = 0; i < story->count; i++) {
-        const struct story_event *e = &story->events[i];
+    for (uint32_t i = 0; i < history_report->count; i++) {
+        const struct history_report_event *e = &history_report->events[i];
         if (e->at_ms != 0)
             bytes_put_decimal(out, e->at_ms);
         bytes_printf(out, ",%s,%s,", e->name, e->reason);
@@ -340,8 +340,8 @@ reply_format(const struct request *request,
         bytes_put_text(out, SUCCESS ",");
         bytes_put(out, request->admin->members.data, request->admin->members.size);
         break;
-    case REPLY_STORY:
-        put_story(reply->story, out);
+    case REPLY_MESSAGE_HISTORY:
+        put_history_report(reply->history_report, out);
         break;
     }
     bytes_put_u8(out, '}');

@@ -24,7 +24,7 @@ struct body_gap {
 size_t delivery_format_around(const struct delivery *delivery,
                               struct body_gap gap,
                               struct bytes *out);
-void notice_format(const struct notice *notice, struct bytes *out);
+void revocation_format(const struct revocation *notice, struct bytes *out);
 void push_format(const struct push *push, struct bytes *out);
 /* Bytes of the frame that a subscriber gets: "length in bytes" of getmsg and getmsgs
  * (89 for the manual's example: type 1, body of five bytes, no key). What came by

@@ -6,7 +6,7 @@
 #include "protocol/websocket/fields.h"
 
 /* More than this is not kept from one request to the next. */
-#define SCRATCH_KEPT_BYTES (256u << 10)
+#define SCRATCH_STORED_BYTES (256u << 10)
 
 struct request_parser *
 request_parser_new(void)
@@ -28,21 +28,21 @@ request_parser_free(struct request_parser *p)
 
 struct request *
 request_parse(struct request_parser *p,
-              const struct speaker *speaker,
+              const struct request_source *source,
               bool is_text,
               struct slice payload)
 {
-    if (p->scratch.capacity > SCRATCH_KEPT_BYTES)
+    if (p->scratch.capacity > SCRATCH_STORED_BYTES)
         bytes_fini(&p->scratch);
-    switch (speaker->role) {
+    switch (source->role) {
     case ROLE_PUBLISHER:
-        return request_parse_publish(p, speaker, is_text, payload);
+        return request_parse_publish(p, source, is_text, payload);
     case ROLE_SUBSCRIBER:
-        return request_parse_subscriber(p, speaker, is_text, payload);
+        return request_parse_subscriber(p, source, is_text, payload);
     case ROLE_ADMIN:
-        return request_parse_admin(p, speaker, is_text, payload);
+        return request_parse_admin(p, source, is_text, payload);
     case ROLE_COUNT:
         break;
     }
-    return request_refused(speaker->conn, slice_of(NULL, 0), FAILURE_JSON, true);
+    return request_refused(source->conn, slice_of(NULL, 0), FAILURE_JSON, true);
 }

@@ -9,7 +9,7 @@
 #include "rpc/rpc.h"
 
 /* Who speaks: known after the login. */
-struct speaker {
+struct request_source {
     uint64_t conn;
     enum login_role role;
     enum queue_type type;
@@ -30,7 +30,7 @@ struct request *request_parse_login(struct request_parser *p,
                                     struct slice payload) MUST_USE;
 /* Any later message. is_text: payload is valid UTF-8. */
 struct request *request_parse(struct request_parser *p,
-                              const struct speaker *speaker,
+                              const struct request_source *source,
                               bool is_text,
                               struct slice payload) MUST_USE;
 

@@ -4,10 +4,10 @@
 
 #include <string.h>
 
-#define SUBSCRIBE_LEAST   30
-#define SUBSCRIBE_MOST    900
-#define YEAR_LEAST        1970
-#define YEAR_MOST         9999
+#define SUBSCRIBE_MIN     30
+#define SUBSCRIBE_MAX     900
+#define YEAR_MIN          1970
+#define YEAR_MAX          9999
 #define QUERY_REPLY_BYTES (1u << 20) /* an estimate for a long list or message */
 
 /* Fills r->admin and adds what is wrong to *code. False: out of memory. */
@@ -31,8 +31,8 @@ read_livestats(struct request_parser *p, struct request *r, uint16_t *code)
     if (m == NULL)
         return true;
     f->has_subscribe = true;
-    if (!field_whole(m, 0, SUBSCRIBE_MOST, &f->subscribe_secs) ||
-        (f->subscribe_secs != 0 && f->subscribe_secs < SUBSCRIBE_LEAST))
+    if (!field_integer(m, 0, SUBSCRIBE_MAX, &f->subscribe_secs) ||
+        (f->subscribe_secs != 0 && f->subscribe_secs < SUBSCRIBE_MIN))
         code_add(code, FAILURE_SUBSCRIBE);
     return true;
 }
@@ -42,11 +42,11 @@ read_date(struct request_parser *p, struct admin_fields *f, uint16_t *code)
 {
     uint32_t year = 0, month = 0, day = 0;
     bool has_year =
-        field_whole(json_find(&p->object, "year"), YEAR_LEAST, YEAR_MOST, &year);
-    bool has_month = field_whole(json_find(&p->object, "month"), 1, 12, &month);
+        field_integer(json_find(&p->object, "year"), YEAR_MIN, YEAR_MAX, &year);
+    bool has_month = field_integer(json_find(&p->object, "month"), 1, 12, &month);
     /* A day that only some months have is judged when year and month are known. */
     uint32_t days = has_year && has_month ? calendar_month_days(year, month) : 31;
-    bool has_day = field_whole(json_find(&p->object, "day"), 1, days, &day);
+    bool has_day = field_integer(json_find(&p->object, "day"), 1, days, &day);
     if (!has_year)
         code_add(code, FAILURE_YEAR);
     if (!has_month)
@@ -89,7 +89,7 @@ read_page(struct request_parser *p, struct request *r, uint16_t *code)
         if (!f->is_open && !f->has_id)
             code_add(code, f->is_before ? FAILURE_BEFORE : FAILURE_AFTER);
     }
-    if (!field_whole(count, 1, LIMIT_LIST_COUNT, &f->count)) {
+    if (!field_integer(count, 1, LIMIT_LIST_COUNT, &f->count)) {
         code_add(code, FAILURE_COUNT);
         r->reply.number = count != NULL && count->type == JSON_NUMBER;
     }
@@ -120,7 +120,7 @@ read_setting(const struct json_member *m, struct request *r, uint16_t *code)
     enum setting_id id = setting_find(m->key);
     uint16_t found = 0;
     int64_t value = 0;
-    if (id >= SETTING_MANUAL_COUNT) {
+    if (id >= SETTING_BASE_COUNT) {
         /* It is read, but is no setting. */
         if (slice_equal(m->key, slice_from_text("messages-memory-used")))
             found = FAILURE_READ_ONLY;
@@ -130,8 +130,8 @@ read_setting(const struct json_member *m, struct request *r, uint16_t *code)
         found = FAILURE_READ_ONLY;
     } else if (m->type != JSON_NUMBER ||
                json_plain_integer(m->value, &value) != ST_OK || value < 0 ||
-               (uint64_t)value < setting_info(id)->least ||
-               (uint64_t)value > setting_info(id)->most) {
+               (uint64_t)value < setting_info(id)->min ||
+               (uint64_t)value > setting_info(id)->max) {
         found = FAILURE_SETTING;
     }
     if (found == 0) {
@@ -161,12 +161,13 @@ static bool
 read_optional(const struct request_parser *p, const char *name, uint64_t *value)
 {
     const struct json_member *m = json_find(&p->object, name);
-    int64_t whole = 0;
+    int64_t complete = 0;
     if (m == NULL)
         return true;
-    if (m->type != JSON_NUMBER || json_whole(m->value, &whole) != ST_OK || whole < 0)
+    if (m->type != JSON_NUMBER || json_integer(m->value, &complete) != ST_OK ||
+        complete < 0)
         return false;
-    *value = (uint64_t)whole;
+    *value = (uint64_t)complete;
     return true;
 }
 
@@ -194,11 +195,11 @@ read_events(struct request_parser *p, struct request *r, uint16_t *code)
     const struct json_member *count = json_find(&p->object, "count");
     const struct json_member *subscribe = json_find(&p->object, "subscribe");
     f->has_subscribe = subscribe != NULL;
-    query->list = f->command == ADMIN_AUDIT ? EVENTS_AUDIT : EVENTS_NOTICES;
+    query->list = f->command == ADMIN_AUDIT ? EVENTS_AUDIT : EVENTS_NOTIFICATIONS;
     query->count = EVENTS_PAGE_COUNT;
     query->after = f->has_subscribe ? UINT64_MAX : 0;
     if (!read_event_filter(p, query) || !read_optional(p, "after", &query->after) ||
-        (count != NULL && !field_whole(count, 1, EVENTS_PAGE_COUNT, &query->count)))
+        (count != NULL && !field_integer(count, 1, EVENTS_PAGE_COUNT, &query->count)))
         code_add(code, FAILURE_EVENT_QUERY);
     /* Pushes pass no filter. */
     bool is_filtered = (query->name_size | query->from_ms | query->to_ms) != 0;
@@ -229,7 +230,7 @@ static const struct command {
     [ADMIN_PURGE] = {"purge", request_read_purge},
     [ADMIN_HISTORY] = {"history", read_message},
     [ADMIN_AUDIT] = {"audit", read_events},
-    [ADMIN_NOTICES] = {"notifications", read_events},
+    [ADMIN_NOTIFICATIONS] = {"notifications", read_events},
     [ADMIN_REMOTE] = {NULL, read_nothing},
 };
 
@@ -269,7 +270,7 @@ is_query(struct request_parser *p)
 
 /* False: out of memory. */
 static bool
-keep_whole(struct request *r, struct slice payload)
+keep_complete(struct request *r, struct slice payload)
 {
     struct blob *copy = blob_try_new(payload.size);
     if (copy != NULL)
@@ -281,7 +282,7 @@ keep_whole(struct request *r, struct slice payload)
 /* p->object is empty for JSON that is no object. */
 static struct request *
 parse_command(struct request_parser *p,
-              const struct speaker *speaker,
+              const struct request_source *source,
               struct slice payload)
 {
     uint16_t code = 0;
@@ -289,15 +290,15 @@ parse_command(struct request_parser *p,
     size_t command = find_command(p);
     if (command == COMMAND_COUNT) {
         code_add(&code, FAILURE_COMMAND);
-        return request_refused(speaker->conn, context, code, false);
+        return request_refused(source->conn, context, code, false);
     }
-    struct request *r = request_new(PARCEL_ADMIN, speaker->conn, context);
+    struct request *r = request_new(RPC_ADMIN, source->conn, context);
     if (r == NULL)
         return NULL;
     r->admin->command = (enum admin_command)command;
     if (!commands[command].read_cb(p, r, &code) ||
-        (command == ADMIN_REMOTE && !keep_whole(r, payload))) {
-        parcel_free(&r->parcel);
+        (command == ADMIN_REMOTE && !keep_complete(r, payload))) {
+        rpc_free(&r->rpc);
         return NULL;
     }
     r->code = code;
@@ -308,11 +309,11 @@ parse_command(struct request_parser *p,
 
 struct request *
 request_parse_admin(struct request_parser *p,
-                    const struct speaker *speaker,
+                    const struct request_source *source,
                     bool is_text,
                     struct slice payload)
 {
     if (request_read_json(p, is_text, payload))
-        return parse_command(p, speaker, payload);
-    return request_refused(speaker->conn, slice_of(NULL, 0), FAILURE_JSON, true);
+        return parse_command(p, source, payload);
+    return request_refused(source->conn, slice_of(NULL, 0), FAILURE_JSON, true);
 }

@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-#define OLDER_MOST_SECS (100 * 366 * 86400LL)
+#define OLDER_MAX_SECS (100 * 366 * 86400LL)
 
 static bool
 is_text(struct request_parser *p, const struct json_member *m, const char *text)
@@ -52,11 +52,11 @@ read_filters(struct request_parser *p, struct admin_bulk *bulk, uint16_t *code)
             code_add(code, FAILURE_FILTER);
         }
     }
-    if (older != NULL && !field_whole(older, 1, OLDER_MOST_SECS, &bulk->older_secs))
+    if (older != NULL && !field_integer(older, 1, OLDER_MAX_SECS, &bulk->older_secs))
         code_add(code, FAILURE_FILTER);
     if (dry != NULL && !field_bool(dry, &bulk->is_dry))
         code_add(code, FAILURE_FILTER);
-    if (bulk->place != BULK_DLQ && (bulk->reasons != 0 || bulk->older_secs != 0))
+    if (bulk->scope != BULK_DLQ && (bulk->reasons != 0 || bulk->older_secs != 0))
         code_add(code, FAILURE_FILTER); /* of dead letters only */
 }
 
@@ -69,7 +69,7 @@ read_many(struct request_parser *p, struct request *r, uint16_t *code)
     f->bulk.has_after = after != NULL && field_id(p, after, &f->bulk.after);
     if (after != NULL && !f->bulk.has_after)
         code_add(code, FAILURE_AFTER);
-    if (!field_whole(count, 1, LIMIT_SWEEP_MESSAGES, &f->count)) {
+    if (!field_integer(count, 1, LIMIT_BULK_MESSAGES, &f->count)) {
         code_add(code, FAILURE_COUNT);
         r->reply.number = count != NULL && count->type == JSON_NUMBER;
     }
@@ -85,7 +85,7 @@ request_read_details(struct request_parser *p, struct request *r, uint16_t *code
         code_add(code, FAILURE_FILTER);
     if (!f->is_detailed)
         return;
-    f->bulk.place = BULK_DLQ;
+    f->bulk.scope = BULK_DLQ;
     read_filters(p, &f->bulk, code);
     if (f->is_before &&
         (f->bulk.reasons != 0 || f->bulk.key_size != 0 || f->bulk.older_secs != 0))
@@ -97,7 +97,7 @@ bool
 request_read_redrive(struct request_parser *p, struct request *r, uint16_t *code)
 {
     const struct json_member *id = json_find(&p->object, "id");
-    r->admin->bulk.place = BULK_DLQ;
+    r->admin->bulk.scope = BULK_DLQ;
     r->admin->bulk.is_one = id != NULL;
     if (id != NULL)
         r->admin->has_id = field_id(p, id, &r->admin->id);
@@ -112,15 +112,15 @@ request_read_purge(struct request_parser *p, struct request *r, uint16_t *code)
     static const char *const names[] = {
         [BULK_WAITING] = "waiting", [BULK_ALL] = "all", [BULK_DLQ] = "dlq"};
     const struct json_member *place = json_find(&p->object, "state");
-    bool is_good = false;
+    bool is_valid = false;
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         if (!is_text(p, place, names[i]))
             continue;
-        r->admin->bulk.place = (enum bulk_place)i;
-        is_good = true;
+        r->admin->bulk.scope = (enum bulk_scope)i;
+        is_valid = true;
     }
-    if (!is_good)
-        code_add(code, FAILURE_PLACE);
+    if (!is_valid)
+        code_add(code, FAILURE_STATE);
     read_many(p, r, code);
     return true;
 }

@@ -52,7 +52,7 @@ read_subscriber(struct request_parser *p, struct login_fields *f, uint16_t *code
     const struct json_member *replay = json_find(&p->object, "replay");
     f->has_session = session != NULL;
     f->has_session_id = field_id(p, session, &f->session);
-    f->has_capacity = field_whole(capacity, 1, LIMIT_CAPACITY, &f->capacity);
+    f->has_capacity = field_integer(capacity, 1, LIMIT_CAPACITY, &f->capacity);
     if (!f->has_capacity && (capacity != NULL || session == NULL))
         code_add(code, FAILURE_CAPACITY);
     if (replay != NULL && !field_bool(replay, &f->replay))
@@ -108,12 +108,12 @@ request_parse_login(struct request_parser *p,
         context = field_context(json_find(&p->object, "context"), &code);
     else
         code = is_text ? FAILURE_JSON : FAILURE_LOGIN_BINARY;
-    struct request *r = request_new(PARCEL_LOGIN, conn, context);
+    struct request *r = request_new(RPC_LOGIN, conn, context);
     if (r == NULL)
         return NULL;
     r->login->queue = queue;
     if (is_object && !read_login(p, r->login, &code)) {
-        parcel_free(&r->parcel);
+        rpc_free(&r->rpc);
         return NULL;
     }
     r->code = code;

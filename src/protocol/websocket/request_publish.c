@@ -11,9 +11,9 @@
 
 #include <string.h>
 
-#define DURABILITY_MOST 2
+#define DURABILITY_MAX 2
 /* json_escape() reserves this much for one escape. */
-#define ESCAPE_ROOM     64
+#define ESCAPE_ROOM    64
 
 struct members {
     const struct json_member *body;
@@ -97,7 +97,7 @@ is_key_char(uint8_t c)
 }
 
 static bool
-is_good_key(struct slice key)
+is_valid_key(struct slice key)
 {
     for (size_t i = 0; i < key.size; i++)
         if (!is_key_char(key.data[i]))
@@ -112,7 +112,7 @@ read_base64(struct request_parser *p, struct slice *body, uint16_t *code)
 {
     if (body->size > 0 && memchr(body->data, '\\', body->size) != NULL) {
         bytes_clear(&p->scratch);
-        if (!room_try(&p->scratch, body->size + ESCAPE_ROOM))
+        if (!bytes_try_reserve(&p->scratch, body->size + ESCAPE_ROOM))
             return false;
         if (json_unescape(*body, &p->scratch) != ST_OK)
             code_add(code, FAILURE_BODY);
@@ -144,10 +144,10 @@ read_body(struct request_parser *p,
 }
 
 static bool
-field_byte(const struct json_member *m, uint8_t least, uint8_t most, uint8_t *ret_value)
+field_byte(const struct json_member *m, uint8_t min, uint8_t max, uint8_t *ret_value)
 {
     uint32_t value;
-    if (!field_whole(m, least, most, &value))
+    if (!field_integer(m, min, max, &value))
         return false;
     *ret_value = (uint8_t)value;
     return true;
@@ -171,17 +171,17 @@ read_options(const struct members *m,
             code_add(code, FAILURE_COPY_PRIORITY);
     } else {
         if (m->delay != NULL &&
-            !field_whole(m->delay, 0, LIMIT_DELAY_SECS, &f->delay_secs))
+            !field_integer(m->delay, 0, LIMIT_DELAY_SECS, &f->delay_secs))
             code_add(code, FAILURE_DELAY);
         if (m->durability != NULL &&
-            !field_byte(m->durability, 0, DURABILITY_MOST, &f->durability))
+            !field_byte(m->durability, 0, DURABILITY_MAX, &f->durability))
             code_add(code, FAILURE_DURABILITY);
         if (m->priority != NULL &&
             !field_byte(m->priority, 1, MESSAGE_PRIORITIES, &f->priority))
             code_add(code, FAILURE_PRIORITY);
     }
-    if (m->ttl != NULL &&
-        (type == QUEUE_COPY || !field_whole(m->ttl, 1, UINT32_MAX / 1000, &f->ttl_ms)))
+    if (m->ttl != NULL && (type == QUEUE_COPY ||
+                           !field_integer(m->ttl, 1, UINT32_MAX / 1000, &f->ttl_ms)))
         code_add(code, FAILURE_TTL);
     f->ttl_ms *= 1000;
 }
@@ -195,14 +195,14 @@ read_attributes(const struct json_member *m, uint16_t *code)
     size_t size;
     size_t count = 0;
     json_walk_begin(&walk, m->value);
-    bool is_good = m->type == JSON_OBJECT && json_walk_next(&walk, &item);
-    for (; is_good && json_walk_next(&walk, &item); count++)
-        is_good = item.type == JSON_STRING && item.key.size > 0 &&
-                  json_unescaped_size(item.key, &size) == ST_OK &&
-                  json_unescaped_size(item.raw, &size) == ST_OK;
-    if (!is_good)
+    bool is_valid = m->type == JSON_OBJECT && json_walk_next(&walk, &item);
+    for (; is_valid && json_walk_next(&walk, &item); count++)
+        is_valid = item.type == JSON_STRING && item.key.size > 0 &&
+                   json_unescaped_size(item.key, &size) == ST_OK &&
+                   json_unescaped_size(item.raw, &size) == ST_OK;
+    if (!is_valid)
         code_add(code, FAILURE_ATTRIBUTES);
-    return is_good && count > 0 ? m->value : slice_of(NULL, 0);
+    return is_valid && count > 0 ? m->value : slice_of(NULL, 0);
 }
 
 /* Into room, because it may lie in scratch, which the body needs. Empty: it is no text,
@@ -211,10 +211,10 @@ static struct slice
 copy_text(struct request_parser *p,
           const struct json_member *m,
           uint8_t *room,
-          size_t most)
+          size_t max)
 {
     struct slice text;
-    if (!field_text(p, m, most, &text) || text.size == 0)
+    if (!field_text(p, m, max, &text) || text.size == 0)
         return slice_of(NULL, 0);
     return slice_of(memcpy(room, text.data, text.size), text.size);
 }
@@ -224,9 +224,9 @@ static struct slice
 copy_label(struct request_parser *p,
            const struct json_member *m,
            uint8_t *room,
-           size_t most)
+           size_t max)
 {
-    struct slice label = copy_text(p, m, room, most);
+    struct slice label = copy_text(p, m, room, max);
     bool is_empty = m->type == JSON_STRING && m->value.size == 0;
     return label.size > 0 || is_empty ? label : LABEL_BAD;
 }
@@ -249,7 +249,7 @@ read_fields(struct request_parser *p,
     read_options(m, type, &f.fields, code);
     if (m->key != NULL && type == QUEUE_DISTRIBUTE) {
         parts.key = copy_text(p, m->key, key, sizeof key);
-        if (!is_good_key(parts.key))
+        if (!is_valid_key(parts.key))
             code_add(code, FAILURE_KEY);
     }
     if (m->dedup != NULL) {
@@ -284,12 +284,12 @@ publish_read(struct request_parser *p,
 }
 
 static struct request *
-publish_request(const struct speaker *speaker,
+publish_request(const struct request_source *source,
                 struct slice context,
                 const struct publish_fields *fields,
                 uint16_t code)
 {
-    struct request *r = request_new(PARCEL_PUBLISH, speaker->conn, context);
+    struct request *r = request_new(RPC_PUBLISH, source->conn, context);
     if (r == NULL) {
         blob_put(fields->body);
         return NULL;
@@ -300,7 +300,7 @@ publish_request(const struct speaker *speaker,
 }
 
 static struct request *
-parse_binary(const struct speaker *speaker, struct slice payload)
+parse_binary(const struct request_source *source, struct slice payload)
 {
     struct publish_fields f = {.fields = message_fields_default()};
     f.fields.type = BODY_BINARY;
@@ -308,54 +308,56 @@ parse_binary(const struct speaker *speaker, struct slice payload)
     if (f.body == NULL)
         return NULL;
     base64_encode(payload, f.body->data);
-    return publish_request(speaker, slice_of(NULL, 0), &f, 0);
+    return publish_request(source, slice_of(NULL, 0), &f, 0);
 }
 
 static struct request *
-parse_plain(struct request_parser *p, const struct speaker *speaker, struct slice text)
+parse_plain(struct request_parser *p,
+            const struct request_source *source,
+            struct slice text)
 {
     struct publish_fields f = {.fields = message_fields_default()};
     if (json_plain_size(text) < text.size) {
         bytes_clear(&p->scratch);
-        if (!room_try(&p->scratch, json_escaped_size(text) + ESCAPE_ROOM))
+        if (!bytes_try_reserve(&p->scratch, json_escaped_size(text) + ESCAPE_ROOM))
             return NULL;
         json_escape(&p->scratch, text);
         text = slice_of(p->scratch.data, p->scratch.size);
     }
     if (!publish_set_parts(&f, &(struct publish_parts){.body = text}))
         return NULL;
-    return publish_request(speaker, slice_of(NULL, 0), &f, 0);
+    return publish_request(source, slice_of(NULL, 0), &f, 0);
 }
 
 static struct request *
-parse_object(struct request_parser *p, const struct speaker *speaker)
+parse_object(struct request_parser *p, const struct request_source *source)
 {
     struct members m = find_members(&p->object);
     struct publish_fields f = {0};
     uint16_t code = 0;
     struct slice context = field_context(m.context, &code);
-    if (!read_fields(p, &m, speaker->type, &f, &code))
+    if (!read_fields(p, &m, source->type, &f, &code))
         return NULL;
-    return publish_request(speaker, context, &f, code);
+    return publish_request(source, context, &f, code);
 }
 
 struct request *
 request_parse_publish(struct request_parser *p,
-                      const struct speaker *speaker,
+                      const struct request_source *source,
                       bool is_text,
                       struct slice payload)
 {
     if (!is_text)
-        return parse_binary(speaker, payload);
+        return parse_binary(source, payload);
     switch (json_parse(&p->object, payload)) {
     case JSON_IS_OBJECT:
-        return parse_object(p, speaker);
+        return parse_object(p, source);
     case JSON_IS_OTHER:
     case JSON_NOT_JSON:
-        return parse_plain(p, speaker, payload);
+        return parse_plain(p, source, payload);
     case JSON_DUPLICATE:
     case JSON_TOO_DEEP:
         break;
     }
-    return request_refused(speaker->conn, slice_of(NULL, 0), FAILURE_JSON, false);
+    return request_refused(source->conn, slice_of(NULL, 0), FAILURE_JSON, false);
 }

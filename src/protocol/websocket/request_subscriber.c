@@ -5,12 +5,12 @@
 #include "protocol/websocket/fields.h"
 
 static struct request *
-parse_logout(const struct speaker *speaker,
+parse_logout(const struct request_source *source,
              const struct json_member *logout,
              struct slice context,
              uint16_t code)
 {
-    struct request *r = request_new(PARCEL_LOGOUT, speaker->conn, context);
+    struct request *r = request_new(RPC_LOGOUT, source->conn, context);
     if (r == NULL)
         return NULL;
     if (logout->type != JSON_TRUE)
@@ -27,7 +27,7 @@ read_nack(struct request_parser *p, struct settle_fields *settle, uint16_t *code
     const struct json_member *reason = json_find(&p->object, "reason");
     struct slice text;
     uint32_t secs = 0;
-    if (retry != NULL && !field_whole(retry, 0, LIMIT_LATER_SECS, &secs))
+    if (retry != NULL && !field_integer(retry, 0, LIMIT_RETRY_DELAY_SECS, &secs))
         code_add(code, FAILURE_RETRY);
     settle->outcome = retry != NULL ? OUTCOME_RELEASE : OUTCOME_REJECT;
     settle->has_retry = retry != NULL;
@@ -40,17 +40,17 @@ read_nack(struct request_parser *p, struct settle_fields *settle, uint16_t *code
 
 static struct request *
 parse_settle(struct request_parser *p,
-             const struct speaker *speaker,
+             const struct request_source *source,
              const struct json_member *ack,
              struct slice context,
              uint16_t code)
 {
     uint32_t value = 0;
-    struct request *r = request_new(PARCEL_SETTLE, speaker->conn, context);
+    struct request *r = request_new(RPC_SETTLE, source->conn, context);
     if (r == NULL)
         return NULL;
     r->settle.has_id = field_id(p, json_find(&p->object, "id"), &r->settle.id);
-    if (!field_whole(ack, 0, 1, &value))
+    if (!field_integer(ack, 0, 1, &value))
         code_add(&code, FAILURE_ACK);
     if (value == 1)
         r->settle.outcome = OUTCOME_ACK;
@@ -61,15 +61,15 @@ parse_settle(struct request_parser *p,
 }
 
 static struct request *
-parse_capacity(const struct speaker *speaker,
+parse_capacity(const struct request_source *source,
                const struct json_member *capacity,
                struct slice context,
                uint16_t code)
 {
-    struct request *r = request_new(PARCEL_CAPACITY, speaker->conn, context);
+    struct request *r = request_new(RPC_CAPACITY, source->conn, context);
     if (r == NULL)
         return NULL;
-    if (!field_whole(capacity, 1, LIMIT_CAPACITY, &r->capacity))
+    if (!field_integer(capacity, 1, LIMIT_CAPACITY, &r->capacity))
         code_add(&code, FAILURE_CAPACITY);
     r->code = code;
     return r;
@@ -77,32 +77,32 @@ parse_capacity(const struct speaker *speaker,
 
 /* p->object is empty for JSON that is no object. */
 static struct request *
-parse_request(struct request_parser *p, const struct speaker *speaker)
+parse_request(struct request_parser *p, const struct request_source *source)
 {
     uint16_t code = 0;
     const struct json_member *m;
     struct slice context = field_context(json_find(&p->object, "context"), &code);
-    if (speaker->type == QUEUE_COPY) {
+    if (source->type == QUEUE_COPY) {
         code_add(&code, FAILURE_COPY_SUBSCRIBER);
-        return request_refused(speaker->conn, context, code, false);
+        return request_refused(source->conn, context, code, false);
     }
     if ((m = json_find(&p->object, "logout")) != NULL)
-        return parse_logout(speaker, m, context, code);
+        return parse_logout(source, m, context, code);
     if ((m = json_find(&p->object, "ack")) != NULL)
-        return parse_settle(p, speaker, m, context, code);
+        return parse_settle(p, source, m, context, code);
     if ((m = json_find(&p->object, "capacity")) != NULL)
-        return parse_capacity(speaker, m, context, code);
+        return parse_capacity(source, m, context, code);
     code_add(&code, FAILURE_NOT_EXPECTED);
-    return request_refused(speaker->conn, context, code, false);
+    return request_refused(source->conn, context, code, false);
 }
 
 struct request *
 request_parse_subscriber(struct request_parser *p,
-                         const struct speaker *speaker,
+                         const struct request_source *source,
                          bool is_text,
                          struct slice payload)
 {
     if (request_read_json(p, is_text, payload))
-        return parse_request(p, speaker);
-    return request_refused(speaker->conn, slice_of(NULL, 0), FAILURE_JSON, true);
+        return parse_request(p, source);
+    return request_refused(source->conn, slice_of(NULL, 0), FAILURE_JSON, true);
 }

@@ -10,7 +10,7 @@
 
 /* Makes b's capacity at least capacity. False when out of memory; b is as it was. */
 static inline bool MUST_USE
-room_try(struct bytes *b, size_t capacity)
+bytes_try_reserve(struct bytes *b, size_t capacity)
 {
     if (capacity <= b->capacity)
         return true;

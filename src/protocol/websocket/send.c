@@ -13,19 +13,20 @@
 #include <assert.h>
 
 #define DEFLATE_MIN_BYTES 1024
-#define HEAD_BYTES_MAX    10
+#define HEADER_BYTES_MAX  10
 #define LONG_BYTES        (3 * OUTPUT_RECORD_BYTES) /* of a body: it is not copied */
-#define BEFORE_BODY_MOST  512                       /* with the frame's head */
+#define BEFORE_BODY_MAX   512                       /* with the frame's head */
 
 /* Ends the text frame that began there. */
 static void
 end_frame(struct stream *s, size_t begin)
 {
     const struct websocket *ws = s->state;
-    const struct websocket_tools *tools = s->tools;
+    const struct websocket_thread_context *context = s->thread_context;
     struct bytes *out = &s->out.data;
-    if (ws->window_bits != 0 && out->size - begin >= DEFLATE_MIN_BYTES + HEAD_BYTES_MAX)
-        ws_encode_end_deflate(out, begin, WS_TEXT, tools->codec, ws->window_bits);
+    if (ws->window_bits != 0 &&
+        out->size - begin >= DEFLATE_MIN_BYTES + HEADER_BYTES_MAX)
+        ws_encode_end_deflate(out, begin, WS_TEXT, context->codec, ws->window_bits);
     else
         ws_encode_end(out, begin, WS_TEXT);
 }
@@ -33,13 +34,13 @@ end_frame(struct stream *s, size_t begin)
 /* --- Replies --- */
 
 static void
-open_door(struct stream *s)
+open_protocol(struct stream *s)
 {
     struct websocket *ws = s->state;
     ws->phase = WEBSOCKET_OPEN;
     ws->decoder.pending.is_secret = ws->decoder.message.is_secret = false;
-    s->is_known = true;
-    s->due_ms = s->turn->now_ms; /* for pings, from now on */
+    s->is_authenticated = true;
+    s->due_ms = s->tick->now_ms; /* for pings, from now on */
     /* A client that begins to listen for messages only when it has read the reply would
      * miss those that came in the same read. */
     output_end_record(&s->out);
@@ -67,19 +68,18 @@ static void
 reply(struct stream *s, const struct request *r)
 {
     const struct websocket *ws = s->state;
-    const struct websocket_tools *tools = s->tools;
+    const struct websocket_thread_context *context = s->thread_context;
     struct bytes *out = output_begin(&s->out);
     size_t begin = ws_encode_begin(out);
-    reply_format(r, &tools->options.names, out);
+    reply_format(r, &context->options.names, out);
     end_frame(s, begin);
     if (ws->phase == WEBSOCKET_LOGIN_WAIT && r->reply.code == 0)
-        open_door(s);
+        open_protocol(s);
     if (request_is_remote(r))
         s->is_busy = false;
     after_reply(s, r);
-    if (s->ending == ENDING_NONE && ws->closing_code != 0 &&
-        s->unanswered_requests == 0)
-        websocket_close(s, ws->closing_code, ENDING_ANSWERED);
+    if (s->ending == ENDING_NONE && ws->closing_code != 0 && s->pending_requests == 0)
+        websocket_close(s, ws->closing_code, ENDING_CLOSE_HANDSHAKE);
 }
 
 /* --- Deliveries --- */
@@ -89,7 +89,7 @@ put_plain(struct stream *s, const struct delivery *d)
 {
     struct bytes *out = &s->out.data;
     size_t filled =
-        (output_unsent_bytes(&s->out) + BEFORE_BODY_MOST) % OUTPUT_RECORD_BYTES;
+        (output_unsent_bytes(&s->out) + BEFORE_BODY_MAX) % OUTPUT_RECORD_BYTES;
     struct body_gap gap = {.from = OUTPUT_RECORD_BYTES - filled};
     gap.size =
         (d->fields.body_size - gap.from) / OUTPUT_RECORD_BYTES * OUTPUT_RECORD_BYTES;
@@ -104,8 +104,8 @@ static struct blob *
 pack(struct stream *s, const struct delivery *d)
 {
     const struct websocket *ws = s->state;
-    struct websocket_tools *tools = s->tools;
-    struct packed_body *last = &tools->packed;
+    struct websocket_thread_context *context = s->thread_context;
+    struct packed_body *last = &context->packed;
     if (!d->has_id && last->body == d->body && last->window_bits == ws->window_bits &&
         last->received_ms == d->fields.received_ms)
         return last->frame;
@@ -115,7 +115,7 @@ pack(struct stream *s, const struct delivery *d)
     blob_put(last->frame);
     *last = (struct packed_body){
         .body = d->has_id ? NULL : blob_get(d->body),
-        .frame = ws_pack_payload(tools->codec, ws->window_bits,
+        .frame = ws_pack_payload(context->codec, ws->window_bits,
                                  slice_of(text.data, text.size)),
         .received_ms = d->fields.received_ms,
         .window_bits = ws->window_bits,
@@ -129,11 +129,11 @@ put_packed(struct stream *s, struct blob *frame)
 {
     struct bytes *out = &s->out.data;
     /* The last byte is copied: a frame ends in the output. */
-    size_t most = frame->size - 1;
+    size_t max = frame->size - 1;
     size_t begin = ws_encode_begin(out);
-    bytes_put_u8(out, frame->data[most]);
-    ws_encode_end_around(out, begin, WS_TEXT, true, most);
-    output_borrow(&s->out, frame, 0, most, 1);
+    bytes_put_u8(out, frame->data[max]);
+    ws_encode_end_around(out, begin, WS_TEXT, true, max);
+    output_borrow(&s->out, frame, 0, max, 1);
 }
 
 static void
@@ -170,50 +170,50 @@ deliver(struct stream *s, const struct delivery *d)
 /* --- All parcels --- */
 
 static void
-tell(struct stream *s, const struct parcel *parcel)
+tell(struct stream *s, const struct rpc_msg *rpc)
 {
     struct bytes *out = output_begin(&s->out);
     size_t begin = ws_encode_begin(out);
-    if (parcel->kind == PARCEL_NOTICE)
-        notice_format(CONTAINER_OF(parcel, const struct notice, parcel), out);
+    if (rpc->kind == RPC_REVOCATION)
+        revocation_format(CONTAINER_OF(rpc, const struct revocation, rpc), out);
     else
-        push_format(CONTAINER_OF(parcel, const struct push, parcel), out);
+        push_format(CONTAINER_OF(rpc, const struct push, rpc), out);
     end_frame(s, begin);
 }
 
 void
-websocket_give(struct stream *s, struct parcel *parcel)
+websocket_deliver(struct stream *s, struct rpc_msg *rpc)
 {
-    switch (parcel->kind) {
-    case PARCEL_LOGIN:
-    case PARCEL_PUBLISH:
-    case PARCEL_SETTLE:
-    case PARCEL_CAPACITY:
-    case PARCEL_LOGOUT:
-    case PARCEL_ADMIN:
-    case PARCEL_REFUSED:
-        reply(s, CONTAINER_OF(parcel, const struct request, parcel));
+    switch (rpc->kind) {
+    case RPC_LOGIN:
+    case RPC_PUBLISH:
+    case RPC_SETTLE:
+    case RPC_CAPACITY:
+    case RPC_LOGOUT:
+    case RPC_ADMIN:
+    case RPC_REFUSED:
+        reply(s, CONTAINER_OF(rpc, const struct request, rpc));
         break;
-    case PARCEL_DELIVERY:
-        deliver(s, CONTAINER_OF(parcel, const struct delivery, parcel));
+    case RPC_DELIVERY:
+        deliver(s, CONTAINER_OF(rpc, const struct delivery, rpc));
         break;
-    case PARCEL_NOTICE:
-    case PARCEL_PUSH:
-        tell(s, parcel);
+    case RPC_REVOCATION:
+    case RPC_PUSH:
+        tell(s, rpc);
         break;
-    case PARCEL_PROBE:
+    case RPC_PROBE:
         websocket_put(s, WS_PING, slice_of(NULL, 0));
         break;
-    case PARCEL_CLOSE:
+    case RPC_CLOSE:
         s->ending = ENDING_SILENT;
         break;
-    case PARCEL_ATTACH:
-    case PARCEL_INQUIRY:
-    case PARCEL_CALL:
-    case PARCEL_DRAINED:
-    case PARCEL_CLOSED:
-    case PARCEL_PROGRESS:
+    case RPC_REATTACH:
+    case RPC_ADMIN_REQUEST:
+    case RPC_API_REQUEST:
+    case RPC_DRAINED:
+    case RPC_CLOSED:
+    case RPC_PROGRESS:
         assert(false && "the broker sends none of these to a session");
     }
-    parcel_free(parcel);
+    rpc_free(rpc);
 }

@@ -26,14 +26,14 @@ is_origin_allowed(const char *allowed, struct slice origin)
 static enum status
 find_queue(struct stream *s, struct slice host, uint32_t *ret_number)
 {
-    const struct websocket_tools *tools = s->tools;
+    const struct websocket_thread_context *context = s->thread_context;
     char name[64];
     size_t size = 0;
-    if (http_queue_name(host, tools->options.queue_domain, name, &size) != ST_OK)
+    if (http_queue_name(host, context->options.queue_domain, name, &size) != ST_OK)
         return ST_NOTFOUND;
-    struct slice wanted =
-        size > 0 ? slice_of(name, size) : slice_from_text(tools->options.default_queue);
-    return wanted.size == 0 ? ST_NOTFOUND : s->calls->find_queue(s, wanted, ret_number);
+    struct slice wanted = size > 0 ? slice_of(name, size)
+                                   : slice_from_text(context->options.default_queue);
+    return wanted.size == 0 ? ST_NOTFOUND : s->ops->find_queue(s, wanted, ret_number);
 }
 
 static void
@@ -51,8 +51,8 @@ begin(struct stream *s, const struct http_upgrade *upgrade)
 static bool
 is_worth_parsing(const struct websocket *ws, const uint8_t *data, size_t size)
 {
-    return ws->head_bytes == 0 || size > LIMIT_HTTP_HEAD_BYTES ||
-           memchr(data + ws->head_bytes, '\n', size - ws->head_bytes) != NULL;
+    return ws->header_bytes == 0 || size > LIMIT_HTTP_HEADER_BYTES ||
+           memchr(data + ws->header_bytes, '\n', size - ws->header_bytes) != NULL;
 }
 
 size_t
@@ -60,21 +60,20 @@ websocket_upgrade(struct stream *s, const uint8_t *data, size_t size)
 {
     struct websocket *ws = s->state;
     bool is_worth = is_worth_parsing(ws, data, size);
-    ws->head_bytes = size;
+    ws->header_bytes = size;
     if (!is_worth)
         return 0;
     struct http_upgrade upgrade = {0};
     size_t used = 0;
     enum http_outcome outcome = http_parse(slice_of(data, size), &upgrade, &used);
-    if (outcome == HTTP_NEED_MORE && size <= LIMIT_HTTP_HEAD_BYTES)
+    if (outcome == HTTP_NEED_MORE && size <= LIMIT_HTTP_HEADER_BYTES)
         return 0;
     enum status status = ST_NOTFOUND;
-    const struct websocket_tools *tools = s->tools;
+    const struct websocket_thread_context *context = s->thread_context;
     if (outcome == HTTP_UPGRADE &&
-        is_origin_allowed(tools->options.allowed_origins, upgrade.origin))
-        status = upgrade.path.size > 0
-                     ? s->calls->find_queue(s, upgrade.path, &ws->queue)
-                     : find_queue(s, upgrade.host, &ws->queue);
+        is_origin_allowed(context->options.allowed_origins, upgrade.origin))
+        status = upgrade.path.size > 0 ? s->ops->find_queue(s, upgrade.path, &ws->queue)
+                                       : find_queue(s, upgrade.host, &ws->queue);
     if (status == ST_OK) {
         begin(s, &upgrade);
         return used;

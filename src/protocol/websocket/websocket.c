@@ -24,7 +24,7 @@
 static uint32_t
 expected_reply(const struct stream *s, const struct request *r)
 {
-    if (r->parcel.kind != PARCEL_ADMIN)
+    if (r->rpc.kind != RPC_ADMIN)
         return REPLY_SMALL;
     switch (r->admin->command) {
     case ADMIN_GETMSGS:
@@ -45,7 +45,7 @@ expected_reply(const struct stream *s, const struct request *r)
     case ADMIN_GETUSAGE:
         return REPLY_DAY;
     case ADMIN_AUDIT:
-    case ADMIN_NOTICES:
+    case ADMIN_NOTIFICATIONS:
         return EVENTS_PAGE_BYTES;
     case ADMIN_GETLIVESTATS:
     case ADMIN_ADDMSG:
@@ -64,8 +64,8 @@ static void
 on_login(struct stream *s, const struct ws_event *e)
 {
     struct websocket *ws = s->state;
-    const struct websocket_tools *tools = s->tools;
-    struct request *r = request_parse_login(tools->parser, s->number, ws->queue,
+    const struct websocket_thread_context *context = s->thread_context;
+    struct request *r = request_parse_login(context->parser, s->number, ws->queue,
                                             e->opcode == WS_TEXT, e->payload);
     /* It may hold a password, and the buffer is everybody's. */
     OPENSSL_cleanse((void *)(uintptr_t)e->payload.data, e->payload.size);
@@ -73,9 +73,9 @@ on_login(struct stream *s, const struct ws_event *e)
         s->ending = ENDING_SILENT;
         return;
     }
-    ws->speaker = (struct speaker){
+    ws->source = (struct request_source){
         .conn = s->number, .role = r->login->role, .type = r->login->type};
-    ws->login = s->calls->log_in(s, r);
+    ws->login = s->ops->log_in(s, r);
     ws->phase = WEBSOCKET_LOGIN_WAIT;
     if (ws->login == NULL)
         s->ending = ENDING_SILENT;
@@ -85,20 +85,20 @@ static void
 on_request(struct stream *s, const struct ws_event *e)
 {
     const struct websocket *ws = s->state;
-    const struct websocket_tools *tools = s->tools;
+    const struct websocket_thread_context *context = s->thread_context;
     struct request *r =
-        request_parse(tools->parser, &ws->speaker, e->opcode == WS_TEXT, e->payload);
+        request_parse(context->parser, &ws->source, e->opcode == WS_TEXT, e->payload);
     if (r == NULL) {
         s->ending = ENDING_NO_MEMORY;
         return;
     }
     /* Nothing after it can count: its reply closes the connection. */
-    if (r->ends || (r->parcel.kind == PARCEL_LOGOUT && r->code == 0))
-        s->has_said_all = true;
+    if (r->ends || (r->rpc.kind == RPC_LOGOUT && r->code == 0))
+        s->is_input_closed = true;
     /* The broker keeps replies in order, and this one is not the broker's. */
     s->is_busy = request_is_remote(r);
-    size_t fields_bytes = r->parcel.kind == PARCEL_ADMIN ? sizeof(*r->admin) : 0;
-    stream_ask(s, r, e->payload.size + fields_bytes, expected_reply(s, r));
+    size_t fields_bytes = r->rpc.kind == RPC_ADMIN ? sizeof(*r->admin) : 0;
+    stream_send_request(s, r, e->payload.size + fields_bytes, expected_reply(s, r));
 }
 
 /* --- Frames --- */
@@ -130,7 +130,7 @@ ending_of_code(uint16_t code)
     case WS_CODE_CANNOT:
         return ENDING_FAILED;
     default:
-        return ENDING_ANSWERED;
+        return ENDING_CLOSE_HANDSHAKE;
     }
 }
 
@@ -140,12 +140,12 @@ static void
 on_close(struct stream *s, uint16_t code)
 {
     struct websocket *ws = s->state;
-    if (s->unanswered_requests == 0) {
-        websocket_close(s, code, ENDING_ANSWERED);
+    if (s->pending_requests == 0) {
+        websocket_close(s, code, ENDING_CLOSE_HANDSHAKE);
         return;
     }
     ws->closing_code = code;
-    s->has_said_all = true;
+    s->is_input_closed = true;
 }
 
 static void
@@ -176,27 +176,27 @@ note_partial(struct stream *s, bool had_message)
 {
     const struct ws_decoder *d = &((const struct websocket *)s->state)->decoder;
     s->partial.held_bytes = ws_decoder_memory_bytes(d);
-    s->partial.most_bytes = ws_has_begun_message(d)
-                                ? ws_message_most_bytes(d, stream_max_message_bytes(s))
-                                : 0;
+    s->partial.max_bytes = ws_has_begun_message(d)
+                               ? ws_message_max_bytes(d, stream_max_message_bytes(s))
+                               : 0;
     if (!ws_is_within_message(d))
         s->partial.since_ms = 0;
     else if (had_message || s->partial.since_ms == 0)
-        s->partial.since_ms = s->turn->now_ms;
+        s->partial.since_ms = s->tick->now_ms;
 }
 
 static size_t
 take_frames(struct stream *s, uint8_t *data, size_t size)
 {
     struct websocket *ws = s->state;
-    const struct websocket_tools *tools = s->tools;
+    const struct websocket_thread_context *context = s->thread_context;
     size_t at = 0;
     bool had_message = false;
     /* Also when all is taken: only then is what the last event borrowed given back. */
-    while (stream_may_ask(s)) {
+    while (stream_may_request(s)) {
         size_t used = 0;
-        struct ws_event e = ws_decode(&ws->decoder, tools->codec, data + at, size - at,
-                                      stream_max_message_bytes(s), &used);
+        struct ws_event e = ws_decode(&ws->decoder, context->codec, data + at,
+                                      size - at, stream_max_message_bytes(s), &used);
         at += used;
         had_message = had_message || e.kind == WS_EVENT_MESSAGE;
         if (e.kind == WS_EVENT_NONE)
@@ -212,9 +212,9 @@ take_frames(struct stream *s, uint8_t *data, size_t size)
 /* --- The table --- */
 
 static void
-thread_free(void *tools)
+thread_free(void *context)
 {
-    struct websocket_tools *t = tools;
+    struct websocket_thread_context *t = context;
     if (t == NULL)
         return;
     blob_put(t->packed.body);
@@ -227,7 +227,7 @@ thread_free(void *tools)
 static void *
 thread_new(const void *options)
 {
-    struct websocket_tools *t = mem_try_calloc(1, sizeof(*t));
+    struct websocket_thread_context *t = mem_try_calloc(1, sizeof(*t));
     if (t == NULL)
         return NULL;
     t->options = *(const struct websocket_options *)options;
@@ -258,7 +258,7 @@ static size_t
 take(struct stream *s, uint8_t *data, size_t size)
 {
     const struct websocket *ws = s->state;
-    const struct websocket_tools *tools = s->tools;
+    const struct websocket_thread_context *context = s->thread_context;
     size_t used = 0;
     if (ws->phase == WEBSOCKET_UPGRADE) {
         used = websocket_upgrade(s, data, size);
@@ -266,15 +266,15 @@ take(struct stream *s, uint8_t *data, size_t size)
             return used;
     }
     used += take_frames(s, data + used, size - used);
-    if (!s->is_known && ws->decoder.may_compress)
-        ws_codec_forget(tools->codec); /* it may have unpacked a password */
+    if (!s->is_authenticated && ws->decoder.may_compress)
+        ws_codec_forget(context->codec); /* it may have unpacked a password */
     return used;
 }
 
 static void
-turn(struct stream *s)
+tick(struct stream *s)
 {
-    uint64_t now_ms = s->turn->now_ms;
+    uint64_t now_ms = s->tick->now_ms;
     uint64_t silent_ms = now_ms - s->active_ms;
     if (silent_ms >= PING_IDLE_MS && output_unsent_bytes(&s->out) == 0) {
         websocket_put(s, WS_PING, slice_of(NULL, 0));
@@ -288,28 +288,28 @@ turn(struct stream *s)
 static void
 refuse_login(struct stream *s)
 {
-    struct request *r = request_new(PARCEL_REFUSED, s->number, slice_of(NULL, 0));
+    struct request *r = request_new(RPC_REFUSED, s->number, slice_of(NULL, 0));
     if (r == NULL)
         return;
     r->reply.code = FAILURE_NO_MEMORY;
-    websocket_give(s, &r->parcel);
+    websocket_deliver(s, &r->rpc);
 }
 
 static void
-end(struct stream *s, enum farewell why)
+end(struct stream *s, enum close_reason reason)
 {
     const struct websocket *ws = s->state;
-    switch (why) {
-    case FAREWELL_STOPPING:
+    switch (reason) {
+    case CLOSE_REASON_STOPPING:
         break;
-    case FAREWELL_TOO_SLOW:
+    case CLOSE_REASON_TOO_SLOW:
         websocket_close(s, WS_CODE_TOO_SLOW, ENDING_REFUSED);
         break;
-    case FAREWELL_NO_ROOM:
+    case CLOSE_REASON_NO_MEMORY:
         if (ws->phase == WEBSOCKET_LOGIN)
             refuse_login(s);
         break;
-    case FAREWELL_NO_TLS:
+    case CLOSE_REASON_NO_TLS:
         http_refusal(output_begin(&s->out));
         break;
     }
@@ -324,9 +324,9 @@ websocket_protocol(void)
         .thread_free = thread_free,
         .open = open_state,
         .close = close_state,
-        .take = take,
-        .give = websocket_give,
-        .turn = turn,
+        .parse = take,
+        .deliver = websocket_deliver,
+        .tick = tick,
         .end = end,
     };
     return &protocol;

@@ -47,13 +47,13 @@ what_would_end_the_connection_is_refused_at_once(void)
 }
 
 static void
-confirm_cb(const struct holdfast_receipt *receipt,
+confirm_cb(const struct holdfast_publish_result *logged_reply,
            const struct holdfast_error *error,
            void *next)
 {
     const struct holdfast_publication m = {.text = next};
     sigset_t blocked;
-    assert(error == NULL && strlen(receipt->id) == HOLDFAST_ID_SIZE - 1);
+    assert(error == NULL && strlen(logged_reply->id) == HOLDFAST_ID_SIZE - 1);
     assert(pthread_sigmask(SIG_BLOCK, NULL, &blocked) == 0);
     assert(sigismember(&blocked, SIGPIPE) && sigismember(&blocked, SIGTERM));
     assert(publish(m) == HOLDFAST_INVALID);

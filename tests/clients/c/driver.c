@@ -85,7 +85,9 @@ say(const char *name, const struct holdfast_error *error)
 }
 
 static void
-listener_cb(enum holdfast_event event, const struct holdfast_error *why, void *context)
+listener_cb(enum holdfast_event event,
+            const struct holdfast_error *reason,
+            void *context)
 {
     static const char *const names[] = {
         [HOLDFAST_CONNECTED] = "connected",
@@ -93,20 +95,20 @@ listener_cb(enum holdfast_event event, const struct holdfast_error *why, void *c
         [HOLDFAST_SESSION_LOST] = "session-lost",
     };
     (void)context;
-    say(names[event], why);
+    say(names[event], reason);
 }
 
 /* --- Publishing --- */
 
 static void
-confirm_cb(const struct holdfast_receipt *receipt,
+confirm_cb(const struct holdfast_publish_result *logged_reply,
            const struct holdfast_error *error,
            void *n)
 {
     struct event e;
     event_begin(&e, error == NULL ? "published" : "failed", error);
     json_put_u64(&e.w, "n", (uintptr_t)n);
-    event_put(&e, "id", receipt != NULL ? receipt->id : NULL);
+    event_put(&e, "id", logged_reply != NULL ? logged_reply->id : NULL);
     event_print(&e);
     pending--;
 }

@@ -358,7 +358,7 @@ at_call(struct run *r, pid_t thread)
 
 /* A stop that is not the end of anything: goes on. */
 static void
-go_on(pid_t thread, int status)
+advance(pid_t thread, int status)
 {
     int signal = WSTOPSIG(status);
     int event = status >> 16;
@@ -382,7 +382,7 @@ watch(struct run *r)
         if (WIFSTOPPED(status)) {
             if (status >> 16 == PTRACE_EVENT_SECCOMP)
                 at_call(r, thread);
-            go_on(thread, status);
+            advance(thread, status);
         } else if (thread == r->pid) {
             bool is_signal = WIFSIGNALED(status);
             int what = is_signal ? WTERMSIG(status) : WEXITSTATUS(status);

@@ -238,7 +238,7 @@ async function sameDigests(w) {
 
 /** Asides: one after damage, else none. They go, so that more can be made. */
 function checkAsides(w, isExpected) {
-  const names = w.asides();
+  const names = w.quarantines();
   const wrong = names.length === (isExpected ? 1 : 0) && !names.includes("quarantine") ? [] : [`aside: ${names.join(" ") || "none"}`];
   for (const name of names) rmSync(join(w.data, name), { recursive: true });
   return wrong;

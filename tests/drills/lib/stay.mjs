@@ -36,7 +36,7 @@ const FAULTS = {
   async cut(leader) {
     const mend = await lan.cutOff(leader.id);
     await sleep(4000);
-    await mend();
+    await repair();
   },
   async handed(leader) {
     await control(leader, "cluster", "step-down");

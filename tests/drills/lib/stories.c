@@ -98,7 +98,7 @@ try_login(struct stories *s, const char *more)
     bytes_printf(&s->text, "{%s%s}", s->login, more);
     send_text(s);
     return wsclient_wait(s->client, PATIENCE_MS, &reply) == ST_OK &&
-           answer_parse(reply, &s->frame);
+           reply_parse(reply, &s->frame);
 }
 
 /* False: refused. */
@@ -111,7 +111,7 @@ log_in(struct stories *s, const char *more)
                 slice_from_text(s->where.urls));
         (void)poll(NULL, 0, WAIT_MS);
     }
-    return answer_code(&s->frame) == 0;
+    return reply_code(&s->frame) == 0;
 }
 
 /* A lost session is resumed only to be ended: then what it held comes again at once, and
@@ -128,8 +128,8 @@ connect_anew(struct stories *s)
             continue;
     }
     bool is_in = log_in(s, "");
-    require(is_in, "login refused", answer_text(&s->frame, "reason"));
-    (void)answer_copy_text(&s->frame, "sessionid", s->session, sizeof s->session);
+    require(is_in, "login refused", reply_text(&s->frame, "reason"));
+    (void)reply_copy_text(&s->frame, "sessionid", s->session, sizeof s->session);
     s->sent = s->count[0];
 }
 
@@ -165,19 +165,19 @@ static void
 count(struct stories *s, bool is_replayed, uint64_t number)
 {
     s->count[is_replayed]++;
-    struct slice id = answer_text(&s->frame, "id");
+    struct slice id = reply_text(&s->frame, "id");
     s->id_sum[is_replayed] += crc32c((uint32_t)number, id.data, id.size);
 }
 
 static void
 consume(struct stories *s, struct slice frame)
 {
-    uint64_t number = answer_u64(&s->frame, "sequence_number") - 1;
-    uint64_t deliveries = answer_u64(&s->frame, "deliveries");
-    bool is_replayed = answer_bool(&s->frame, "replayed");
+    uint64_t number = reply_u64(&s->frame, "sequence_number") - 1;
+    uint64_t deliveries = reply_u64(&s->frame, "deliveries");
+    bool is_replayed = reply_bool(&s->frame, "replayed");
     struct last *last = &s->last[is_replayed][number % KEYS];
     put_body(s, number);
-    require(slice_equal(text_of(s), answer_text(&s->frame, "body")), "another body",
+    require(slice_equal(text_of(s), reply_text(&s->frame, "body")), "another body",
             frame);
     bytes_clear(&s->text);
     if (number + 1 == last->sequence) {
@@ -192,7 +192,7 @@ consume(struct stories *s, struct slice frame)
     }
     *last = (struct last){number + 1, deliveries};
     bytes_put_text(&s->text, "{\"ack\":1,\"id\":\"");
-    bytes_put_slice(&s->text, answer_text(&s->frame, "id"));
+    bytes_put_slice(&s->text, reply_text(&s->frame, "id"));
     bytes_put_text(&s->text, "\"}");
     send_text(s);
 }
@@ -208,11 +208,11 @@ exchange(struct stories *s)
     (void)poll(&fd, 1, WAIT_MS);
     while (status != ST_CLOSED &&
            (status = wsclient_receive(s->client, &frame)) == ST_OK) {
-        require(answer_parse(frame, &s->frame), "no JSON", frame);
+        require(reply_parse(frame, &s->frame), "no JSON", frame);
         if (json_find(&s->frame, "body") != NULL)
             consume(s, frame);
         else
-            require(answer_code(&s->frame) == 0, "refused", frame);
+            require(reply_code(&s->frame) == 0, "refused", frame);
         if (s->is_publisher)
             count(s, false, s->first + s->count[0]);
     }
@@ -234,7 +234,7 @@ run(struct stories *s)
 {
     connect_anew(s);
     uint64_t begin_ms = now_monotonic_ms();
-    uint64_t told_ms = 0;
+    uint64_t reported_ms = 0;
     uint64_t due = 0; /* messages that are to be confirmed by now */
     while (s->count[0] < due || (!interrupt_came() && s->first + due < s->end)) {
         uint64_t paced = s->rate == 0
@@ -249,8 +249,8 @@ run(struct stories *s)
                     slice_from_text(s->where.urls));
             connect_anew(s);
         }
-        if (now_monotonic_ms() - told_ms >= TELL_MS) {
-            told_ms = now_monotonic_ms();
+        if (now_monotonic_ms() - reported_ms >= TELL_MS) {
+            reported_ms = now_monotonic_ms();
             tell(s);
         }
     }

@@ -216,7 +216,7 @@ export class World {
     return readdirSync(join(this.data, "log")).filter((name) => name.endsWith(".seg")).length;
   }
 
-  asides() {
+  quarantines() {
     return readdirSync(this.data).filter((name) => name.startsWith("quarantine"));
   }
 

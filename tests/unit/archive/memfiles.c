@@ -66,13 +66,13 @@ size_of(void *ctx, struct segment_name name)
     return memfiles_bytes(ctx, name)->size;
 }
 
-static struct archive_room
+static struct archive_space
 room_of(void *ctx)
 {
     const struct memfiles *m = ctx;
     uint64_t used = m->other_bytes + used_bytes(m);
-    return (struct archive_room){m->total_bytes,
-                                 m->total_bytes > used ? m->total_bytes - used : 0};
+    return (struct archive_space){m->total_bytes,
+                                  m->total_bytes > used ? m->total_bytes - used : 0};
 }
 
 static enum status
@@ -200,7 +200,7 @@ memfiles_difference(struct memfiles *m, const struct state *s)
         else if (crc32c(0, b->data, b->size) != l.segments[i].crc)
             what = "a file has other bytes";
     }
-    if (what == NULL && used_bytes(m) != archive_catalogue_bytes(s))
+    if (what == NULL && used_bytes(m) != archive_manifest_bytes(s))
         what = "a file is left over";
     archive_listing_fini(&l);
     return what;

@@ -11,13 +11,13 @@ give_cb(void *ctx, struct archive_job *job)
 {
     struct kept *n = ctx;
     if (job->kind == ARCHIVE_SEND) {
-        mail_chain_add(&n->all->nodes[job->peer - 1].inbox, &job->mail);
+        mail_list_add(&n->all->nodes[job->peer - 1].inbox, &job->mail);
         job->peer = (uint64_t)(n - n->all->nodes) + 1;
         return;
     }
     n->has_synced |= job->kind == ARCHIVE_SYNC;
-    if (job->kind == ARCHIVE_LOOK)
-        n->status = job->look.status;
+    if (job->kind == ARCHIVE_STATUS)
+        n->status = job->poll.status;
     if (job->kind == ARCHIVE_READ) {
         blob_put(n->read);
         n->read = job->bytes;
@@ -37,8 +37,8 @@ event_cb(void *ctx, const char *event, const char *fields)
 static void
 handle(struct kept *n, struct archive_job *job)
 {
-    if (n->keeper != NULL)
-        keeper_handle(n->keeper, job, n->all->now_ms);
+    if (n->store != NULL)
+        archive_store_handle(n->store, job, n->all->now_ms);
     else
         archive_job_free(job);
 }
@@ -48,15 +48,16 @@ kept_start(struct kept *n)
 {
     const struct archive_files files = memfiles_table(&n->files);
     kept_stop(n);
-    n->keeper = keeper_new(&files, &(struct keeper_callbacks){give_cb, event_cb, n});
+    n->store = archive_store_new(
+        &files, &(struct archive_store_callbacks){give_cb, event_cb, n});
     n->files.writes = n->files.written_bytes = n->files.read_bytes = 0;
 }
 
 void
 kept_stop(struct kept *n)
 {
-    keeper_free(n->keeper);
-    n->keeper = NULL;
+    archive_store_free(n->store);
+    n->store = NULL;
 }
 
 void
@@ -113,12 +114,12 @@ kept_read(struct kept *n,
 static void
 look(struct kept *n)
 {
-    struct archive_job *job = archive_job_new(ARCHIVE_LOOK);
-    struct archive_view *view = &job->look.view;
-    for (size_t i = 0; i < KEEPERS; i++)
-        if (&n->all->nodes[i] != n && n->all->nodes[i].keeper != NULL)
+    struct archive_job *job = archive_job_new(ARCHIVE_STATUS);
+    struct archive_view *view = &job->poll.view;
+    for (size_t i = 0; i < STORES; i++)
+        if (&n->all->nodes[i] != n && n->all->nodes[i].store != NULL)
             view->peers[view->peer_count++] = i + 1;
-    view->has_all_peers = view->peer_count == KEEPERS - 1;
+    view->has_all_peers = view->peer_count == STORES - 1;
     view->is_current = !n->is_replaying;
     handle(n, job);
 }
@@ -131,28 +132,28 @@ step(struct kept *n)
         kept_receive(n, job->peer, blob_get(job->bytes));
     }
     archive_jobs_free(n->inbox.first);
-    n->inbox = (struct mail_chain){0};
-    while (n->keeper != NULL &&
-           keeper_step(n->keeper, n->all->now_ms) <= n->all->now_ms)
+    n->inbox = (struct mail_list){0};
+    while (n->store != NULL &&
+           archive_store_step(n->store, n->all->now_ms) <= n->all->now_ms)
         ; /* a keeper that never rests fails the test by its timeout */
 }
 
 void
-keepers_run(struct keepers *t, uint64_t ms)
+stores_run(struct stores *t, uint64_t ms)
 {
-    for (size_t i = 0; i < KEEPERS; i++) {
+    for (size_t i = 0; i < STORES; i++) {
         kept_list(&t->nodes[i], false);
         look(&t->nodes[i]);
     }
     for (; ms > 0; ms--, t->now_ms++)
-        for (size_t i = 0; i < KEEPERS; i++)
+        for (size_t i = 0; i < STORES; i++)
             step(&t->nodes[i]);
-    for (size_t i = 0; i < KEEPERS; i++)
+    for (size_t i = 0; i < STORES; i++)
         look(&t->nodes[i]);
 }
 
 void
-keepers_commit(struct keepers *t, const struct record *record)
+stores_commit(struct stores *t, const struct record *record)
 {
     struct bytes entry = {0};
     entry_begin(&entry, t->now_ms++);
@@ -160,17 +161,17 @@ keepers_commit(struct keepers *t, const struct record *record)
     t->log[t->log_count++] = blob_copy(slice_of(entry.data, entry.size));
     state_apply(t->state, t->log_count, slice_of(entry.data, entry.size));
     bytes_fini(&entry);
-    for (size_t i = 0; i < KEEPERS; i++)
+    for (size_t i = 0; i < STORES; i++)
         kept_replay(&t->nodes[i], t->log_count - 1);
 }
 
 void
-keepers_publish(struct keepers *t, uint32_t topic, size_t body_bytes)
+stores_publish(struct stores *t, uint32_t topic, size_t body_bytes)
 {
     const struct queue *q = state_queue(t->state, topic);
     struct record record = {.type = RECORD_PUBLISH, .queue = topic};
     struct record_publish *p = &record.publish;
-    uint8_t envelope[ENVELOPE_HEAD_BYTES] = {0};
+    uint8_t envelope[ENVELOPE_HEADER_BYTES] = {0};
     uint8_t *body =
         memset(mem_alloc(body_bytes), 'a' + (int)(t->log_count % 26), body_bytes);
     *p = (struct record_publish){.fields = message_fields_default()};
@@ -180,23 +181,23 @@ keepers_publish(struct keepers *t, uint32_t topic, size_t body_bytes)
     p->fields.envelope_size = sizeof envelope;
     p->fields.received_ms = t->now_ms;
     p->fields.ttl_ms = t->log_count % 2 == 0 ? 0 : 1000000; /* a field to pass over */
-    p->place = topic_next_place(q, t->now_ms);
-    keepers_commit(t, &record);
+    p->location = topic_next_location(q, t->now_ms);
+    stores_commit(t, &record);
     mem_free(body);
 }
 
 struct listed_segment
-keepers_segment(const struct keepers *t, uint32_t topic, uint32_t i)
+stores_segment(const struct stores *t, uint32_t topic, uint32_t i)
 {
     const struct queue *q = state_queue(t->state, topic);
     return archive_listed(q, &q->topic->segments[i]);
 }
 
 void
-keepers_init(struct keepers *t, uint32_t segment_bytes)
+stores_init(struct stores *t, uint32_t segment_bytes)
 {
-    *t = (struct keepers){.state = state_new(), .now_ms = 1000};
-    for (size_t i = 0; i < KEEPERS; i++) {
+    *t = (struct stores){.state = state_new(), .now_ms = 1000};
+    for (size_t i = 0; i < STORES; i++) {
         t->nodes[i].all = t;
         kept_start(&t->nodes[i]);
     }
@@ -207,15 +208,16 @@ keepers_init(struct keepers *t, uint32_t segment_bytes)
             .create = {.name = slice_from_text(number == 1 ? "one" : "two")}};
         settings_defaults(TIER_STANDARD, 1u << 30, record.create.settings);
         record.create.settings[SETTING_ARCHIVE_MAX_BYTES] = 8 * segment_bytes;
-        keepers_commit(t, &record);
-        keepers_commit(t, &(struct record){.type = RECORD_TOPIC_MAKE, .queue = number});
+        stores_commit(t, &record);
+        stores_commit(t,
+                      &(struct record){.type = RECORD_TOPIC_CREATE, .queue = number});
     }
 }
 
 void
-keepers_fini(struct keepers *t)
+stores_fini(struct stores *t)
 {
-    for (struct kept *n = t->nodes; n < t->nodes + KEEPERS; n++) {
+    for (struct kept *n = t->nodes; n < t->nodes + STORES; n++) {
         kept_stop(n);
         memfiles_clear(&n->files);
         archive_jobs_free(n->inbox.first);

@@ -7,16 +7,16 @@
 #include "queue/topic.h"
 #include "tests/unit/archive/memfiles.h"
 
-#define KEEPERS         3
-#define KEEPERS_ENTRIES 256
+#define STORES         3
+#define STORES_ENTRIES 256
 
-struct keepers;
+struct stores;
 
 struct kept {
-    struct keepers *all;
+    struct stores *all;
     struct memfiles files;
-    struct keeper *keeper; /* NULL: the node is down */
-    struct mail_chain inbox;
+    struct archive_store *store; /* NULL: the node is down */
+    struct mail_list inbox;
     bool is_replaying;
     bool is_deaf;
     bool has_synced;
@@ -24,25 +24,25 @@ struct kept {
     struct archive_status status;
 };
 
-struct keepers {
-    struct kept nodes[KEEPERS]; /* ids from 1 */
+struct stores {
+    struct kept nodes[STORES]; /* ids from 1 */
     struct state *state;
-    struct blob *log[KEEPERS_ENTRIES];
+    struct blob *log[STORES_ENTRIES];
     size_t log_count;
     uint64_t now_ms;
 };
 
 /* With the topics 1 and 2, whose segments are cut at so many bytes. */
-void keepers_init(struct keepers *t, uint32_t segment_bytes);
-void keepers_fini(struct keepers *t);
+void stores_init(struct stores *t, uint32_t segment_bytes);
+void stores_fini(struct stores *t);
 /* Each is one entry, which all nodes get that are up. */
-void keepers_commit(struct keepers *t, const struct record *record);
-void keepers_publish(struct keepers *t, uint32_t topic, size_t body_bytes);
+void stores_commit(struct stores *t, const struct record *record);
+void stores_publish(struct stores *t, uint32_t topic, size_t body_bytes);
 /* Begins with a listing, and ends with the status. */
-void keepers_run(struct keepers *t, uint64_t ms);
+void stores_run(struct stores *t, uint64_t ms);
 /* By its age in the catalogue, from 0. */
 struct listed_segment
-keepers_segment(const struct keepers *t, uint32_t topic, uint32_t i);
+stores_segment(const struct stores *t, uint32_t topic, uint32_t i);
 
 void kept_start(struct kept *n);
 void kept_stop(struct kept *n);

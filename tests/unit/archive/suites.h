@@ -3,7 +3,7 @@
 
 #include <check.h>
 
-Suite *keeper_suite(void);
+Suite *store_suite(void);
 Suite *archive_disk_suite(void);
 
 #endif

@@ -25,14 +25,14 @@ setup(void)
     (void)snprintf(dir, sizeof dir, "/tmp/holdfast-archive-XXXXXX");
     ck_assert_ptr_nonnull(mkdtemp(dir));
     ck_assert_int_eq(chdir(dir), 0);
-    files = archive_folder(dir);
+    files = archive_dir(dir);
     log_init(open("/dev/null", O_WRONLY), 0, LOG_ERROR);
 }
 
 static void
 teardown(void)
 {
-    folder_remove(dir);
+    dir_remove(dir);
 }
 
 static void
@@ -45,19 +45,19 @@ count_cb(void *ctx, struct segment_name name)
 START_TEST(files_of_other_names_are_not_ours)
 {
     int count = 0;
-    folder_put(dir, FIRST, "x");
-    folder_put(dir, FIRST ".saved", "x");
-    folder_put(dir, "archive/1-0.seg", "x");
-    folder_put(dir, "archive/9999999999-99999999999999999999.seg", "x");
+    dir_put(dir, FIRST, "x");
+    dir_put(dir, FIRST ".saved", "x");
+    dir_put(dir, "archive/1-0.seg", "x");
+    dir_put(dir, "archive/9999999999-99999999999999999999.seg", "x");
     files.list(files.ctx, count_cb, &count);
     ck_assert_int_eq(count, 1);
 }
 END_TEST
 
-START_TEST(a_folder_a_pipe_or_a_link_in_the_place_of_a_file_is_an_error)
+START_TEST(a_dir_a_pipe_or_a_link_in_the_place_of_a_file_is_an_error)
 {
     uint8_t byte;
-    folder_put(dir, "archive/other", "x");
+    dir_put(dir, "archive/other", "x");
     ck_assert_int_eq(_i == 0   ? mkdir(FIRST, 0700)
                      : _i == 1 ? mkfifo(FIRST, 0600)
                                : symlink("other", FIRST),
@@ -69,13 +69,13 @@ START_TEST(a_folder_a_pipe_or_a_link_in_the_place_of_a_file_is_an_error)
 END_TEST
 
 static void
-bell_cb(void *ctx)
+wakeup_cb(void *ctx)
 {
     (void)ctx;
 }
 
 static void
-post_last_entry(const struct archive_worker *w, const struct keepers *t)
+post_last_entry(const struct archive_worker *w, const struct stores *t)
 {
     struct blob *entry = t->log[t->log_count - 1];
     struct archive_job *job = archive_job_new(ARCHIVE_WRITE);
@@ -87,15 +87,15 @@ post_last_entry(const struct archive_worker *w, const struct keepers *t)
 
 START_TEST(the_thread_gives_jobs_back_and_writes_the_last_ones_before_it_ends)
 {
-    struct keepers t;
+    struct stores t;
     struct archive_thread *thread = NULL;
-    keepers_init(&t, 1u << 20);
-    ck_assert_int_eq(archive_thread_open(dir, bell_cb, NULL, &thread), ST_OK);
+    stores_init(&t, 1u << 20);
+    ck_assert_int_eq(archive_thread_open(dir, wakeup_cb, NULL, &thread), ST_OK);
     const struct archive_worker w = archive_thread_worker(thread);
     ck_assert(!w.has_files);
     for (int i = 0; i < 100; i++) {
         struct mail *back = NULL;
-        keepers_publish(&t, 1, 100);
+        stores_publish(&t, 1, 100);
         post_last_entry(&w, &t);
         while (i < 50 && back == NULL)
             back = w.take(w.ctx, true);
@@ -103,8 +103,8 @@ START_TEST(the_thread_gives_jobs_back_and_writes_the_last_ones_before_it_ends)
     }
     archive_thread_close(thread);
     ck_assert_uint_eq(files.size(files.ctx, first),
-                      keepers_segment(&t, 1, 0).size_bytes);
-    keepers_fini(&t);
+                      stores_segment(&t, 1, 0).size_bytes);
+    stores_fini(&t);
 }
 END_TEST
 
@@ -116,8 +116,8 @@ archive_disk_suite(void)
     tcase_set_timeout(tc, 60);
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, files_of_other_names_are_not_ours);
-    tcase_add_loop_test(
-        tc, a_folder_a_pipe_or_a_link_in_the_place_of_a_file_is_an_error, 0, 3);
+    tcase_add_loop_test(tc, a_dir_a_pipe_or_a_link_in_the_place_of_a_file_is_an_error,
+                        0, 3);
     tcase_add_test(tc,
                    the_thread_gives_jobs_back_and_writes_the_last_ones_before_it_ends);
     suite_add_tcase(suite, tc);

@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-#define MOST 10
+#define MAX 10
 
 static struct attempts all;
 static const struct login_secret secret;
@@ -14,7 +14,7 @@ static const struct login_secret secret;
 static void
 set_up(void)
 {
-    attempts_init(&all, MOST);
+    attempts_init(&all, MAX);
 }
 
 static void
@@ -31,10 +31,10 @@ source(char name)
     return key;
 }
 
-static const struct question *
+static const struct login_attempt_key *
 question(char from, uint64_t conn)
 {
-    static struct question out;
+    static struct login_attempt_key out;
     memset(out.digest, from, sizeof out.digest);
     put_u64(out.digest, conn);
     return &out;
@@ -51,7 +51,7 @@ put(char from, uint64_t conn, bool is_noisy)
 static uint64_t
 take(bool is_noisy)
 {
-    struct attempt *t = attempts_take(&all, is_noisy);
+    struct attempt *t = attempts_pop(&all, is_noisy);
     uint64_t conn = t == NULL ? 0 : t->conns[0];
     attempt_free(t);
     return conn;
@@ -114,8 +114,8 @@ START_TEST(a_source_that_fails_moves_with_all_that_waits)
     put('a', 1, false);
     put('a', 2, false);
     put('b', 11, false);
-    attempts_mark_noisy(&all, source('a'));
-    attempts_mark_noisy(&all, source('z')); /* nobody */
+    attempts_fingerprint_noisy(&all, source('a'));
+    attempts_fingerprint_noisy(&all, source('z')); /* nobody */
     ck_assert_uint_eq(take(false), 11);
     ck_assert_uint_eq(take(false), 0);
     put('a', 3, false); /* calm again */
@@ -135,7 +135,7 @@ START_TEST(equal_attempts_of_a_source_are_one)
     attempts_join(&all, t, 5);
     ck_assert_uint_eq(all.count, 3);
     ck_assert_uint_eq(take(false), 1);
-    t = attempts_take(&all, false);
+    t = attempts_pop(&all, false);
     ck_assert_uint_eq(t->conn_count, 2);
     ck_assert_uint_eq(t->conns[1], 5);
     attempt_free(t);
@@ -163,10 +163,10 @@ END_TEST
 
 START_TEST(without_noisy_ones_it_costs_the_largest)
 {
-    for (uint64_t i = 1; i <= MOST; i++)
+    for (uint64_t i = 1; i <= MAX; i++)
         put('a', i, false);
     put('b', 11, false);
-    ck_assert_uint_eq(evict(), MOST);
+    ck_assert_uint_eq(evict(), MAX);
     ck_assert_uint_eq(take(false), 11);
     ck_assert_uint_eq(take(false), 1);
 }

@@ -11,12 +11,12 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#define NOW  1000000
-#define GOOD 100 /* the connection whose turn is watched */
+#define NOW   1000000
+#define VALID 100 /* the connection whose turn is watched */
 
 static struct auth *a;
 static struct login_secret s; /* of ann, "right" */
-static int bell = -1;
+static int wakeup = -1;
 static uint64_t now_ms;
 static uint64_t unwanted;     /* a bit a connection */
 static unsigned turns, ahead; /* given to a worker: all, and those before GOOD */
@@ -25,14 +25,14 @@ static void
 ring(void *ctx)
 {
     (void)ctx;
-    ck_assert_int_eq(eventfd_write(bell, 1), 0);
+    ck_assert_int_eq(eventfd_write(wakeup, 1), 0);
 }
 
 static bool
 is_wanted(void *ctx, uint64_t conn)
 {
     (void)ctx;
-    ahead = conn == GOOD ? turns : ahead;
+    ahead = conn == VALID ? turns : ahead;
     turns++;
     return conn >= 64 || (unwanted >> conn & 1) == 0;
 }
@@ -62,8 +62,8 @@ secret_of(const char *name, const char *password, uint32_t cost)
 static void
 set_up(void)
 {
-    const struct auth_options options = {.bell_cb = ring, .is_wanted_cb = is_wanted};
-    bell = eventfd(0, EFD_NONBLOCK);
+    const struct auth_options options = {.wakeup_cb = ring, .is_wanted_cb = is_wanted};
+    wakeup = eventfd(0, EFD_NONBLOCK);
     now_ms = NOW;
     unwanted = turns = ahead = 0;
     s = secret_of("ann", "right", 16);
@@ -74,7 +74,7 @@ static void
 tear_down(void)
 {
     auth_close(a);
-    close(bell);
+    close(wakeup);
 }
 
 /* from: the last two bytes of an IPv4 address. */
@@ -114,11 +114,11 @@ result(void)
 {
     struct auth_result got;
     for (int i = 0; i < 100; i++) {
-        struct pollfd p = {.fd = bell, .events = POLLIN};
-        if (auth_take(a, now_ms, &got))
+        struct pollfd p = {.fd = wakeup, .events = POLLIN};
+        if (auth_pop_result(a, now_ms, &got))
             return got;
         if (poll(&p, 1, 100) > 0)
-            ck_assert_int_eq(eventfd_read(bell, &(eventfd_t){0}), 0);
+            ck_assert_int_eq(eventfd_read(wakeup, &(eventfd_t){0}), 0);
     }
     ck_abort_msg("no result");
     return got;
@@ -129,8 +129,8 @@ static unsigned
 log_in_from(uint16_t from)
 {
     unsigned before = 0;
-    ck_assert_int_eq(check_from(from, GOOD, "ann", "right"), AUTH_WAIT);
-    while (result().conn != GOOD)
+    ck_assert_int_eq(check_from(from, VALID, "ann", "right"), AUTH_WAIT);
+    while (result().conn != VALID)
         before++;
     return before;
 }
@@ -146,7 +146,7 @@ expect(uint64_t conn, enum auth_outcome outcome)
 START_TEST(a_password_is_right_or_wrong)
 {
     ck_assert_int_eq(check(1, "ann", "right"), AUTH_WAIT);
-    expect(1, AUTH_GOOD);
+    expect(1, AUTH_OK);
     static const char *const wrong[][2] = {
         {"ann", "wrong"}, {"ann", ""},   {"ann", "right "},
         {"an", "right"},  {"", "right"},
@@ -166,9 +166,9 @@ START_TEST(a_verified_login_is_remembered_until_it_changes)
 {
     struct login_secret first = s;
     ck_assert_int_eq(check(1, "ann", "right"), AUTH_WAIT);
-    expect(1, AUTH_GOOD);
-    ck_assert_int_eq(check(2, "ann", "right"), AUTH_GOOD);
-    ck_assert_int_eq(check_from(9, 2, "ann", "right"), AUTH_GOOD); /* from anywhere */
+    expect(1, AUTH_OK);
+    ck_assert_int_eq(check(2, "ann", "right"), AUTH_OK);
+    ck_assert_int_eq(check_from(9, 2, "ann", "right"), AUTH_OK); /* from anywhere */
     s = secret_of("ann", "other", 16);
     ck_assert_int_eq(check(3, "ann", "right"), AUTH_WAIT);
     expect(3, AUTH_BAD);
@@ -182,7 +182,7 @@ START_TEST(a_verified_login_is_remembered_until_it_changes)
                        .username = slice_from_text("ann"),
                        .password = slice_from_text("right")};
     ck_assert_int_eq(auth_check(a, &v, now_ms), AUTH_WAIT);
-    expect(4, AUTH_GOOD);
+    expect(4, AUTH_OK);
 }
 END_TEST
 
@@ -194,7 +194,7 @@ START_TEST(equal_attempts_each_get_their_answer)
         ck_assert_int_eq(check_from((uint16_t)(i % 5), i, "ann", "right"), AUTH_WAIT);
     for (int i = 0; i < 50; i++) {
         struct auth_result got = result();
-        ck_assert_int_eq(got.outcome, AUTH_GOOD);
+        ck_assert_int_eq(got.outcome, AUTH_OK);
         seen |= UINT64_C(1) << got.conn;
     }
     ck_assert_uint_eq(seen, (UINT64_C(1) << 50) - 1);
@@ -219,12 +219,12 @@ START_TEST(failures_are_answered_later_the_more_there_are_and_right_ones_at_once
     ck_assert_uint_eq(auth_deadline(a), UINT64_MAX);
     guess(1, 100);
     while (auth_deadline(a) == UINT64_MAX)
-        ck_assert(!auth_take(a, now_ms, &got));
+        ck_assert(!auth_pop_result(a, now_ms, &got));
     ck_assert_uint_eq(auth_deadline(a), NOW + THROTTLE_LEAK_MS);
     ck_assert_int_eq(check(101, "ann", "right"), AUTH_WAIT);
-    expect(101, AUTH_GOOD);
+    expect(101, AUTH_OK);
     now_ms += THROTTLE_LEAK_MS - 1;
-    ck_assert(!auth_take(a, now_ms, &got));
+    ck_assert(!auth_pop_result(a, now_ms, &got));
     now_ms++;
     expect(100, AUTH_BAD);
 }
@@ -239,7 +239,7 @@ START_TEST(the_failures_of_a_name_count_from_everywhere)
     struct auth_result got;
     guess(201, 100); /* an address that never failed */
     while (auth_deadline(a) == UINT64_MAX)
-        ck_assert(!auth_take(a, now_ms, &got));
+        ck_assert(!auth_pop_result(a, now_ms, &got));
     ck_assert_int_eq(check_from(202, 101, "ben", "wrong"),
                      AUTH_WAIT); /* another name */
     expect(101, AUTH_BAD);
@@ -250,7 +250,7 @@ START_TEST(an_answer_that_took_long_is_not_kept_back_in_addition)
 {
     for (uint64_t i = 0; i < 2 * THROTTLE_FREE; i++)
         guess(1, i);
-    now_ms += THROTTLE_MOST_MS;
+    now_ms += THROTTLE_MAX_MS;
     for (uint64_t i = 0; i < 2 * THROTTLE_FREE; i++)
         ck_assert_int_eq(result().outcome, AUTH_BAD);
 }
@@ -278,7 +278,7 @@ START_TEST(those_that_guess_are_answered_though_calm_ones_keep_coming)
     for (unsigned seen = 0, next = 100; seen < 3;) {
         for (int i = 0; i < 5; i++, next++)
             guess((uint16_t)next, next); /* each from an address of its own */
-        now_ms += THROTTLE_MOST_MS;      /* nothing is kept back */
+        now_ms += THROTTLE_MAX_MS;       /* nothing is kept back */
         seen += result().conn <= 3;
         ck_assert_uint_lt(next, 300);
     }
@@ -306,7 +306,7 @@ START_TEST(a_guess_costs_no_worker)
         s = marked_secret_of("ann", "right");
     } else {
         ck_assert_int_eq(check(1, "ann", "right"), AUTH_WAIT);
-        expect(1, AUTH_GOOD);
+        expect(1, AUTH_OK);
     }
     for (uint64_t i = 10; i < 10 + THROTTLE_FREE; i++) {
         if (i % 2 == 0)
@@ -314,15 +314,15 @@ START_TEST(a_guess_costs_no_worker)
         else
             ck_assert_int_eq(check(i, "nobody", "wrong"), AUTH_WAIT);
         ck_assert_uint_eq(auth_deadline(a), 0);
-        ck_assert(auth_take(a, now_ms, &got));
+        ck_assert(auth_pop_result(a, now_ms, &got));
         ck_assert_uint_eq(got.conn, i);
         ck_assert_int_eq(got.outcome, AUTH_BAD);
     }
     enum auth_outcome outcome = check(2, "ann", "right"); /* where others guess */
     if (_i == 0)
-        expect(2, AUTH_GOOD);
+        expect(2, AUTH_OK);
     else
-        ck_assert_int_eq(outcome, AUTH_GOOD);
+        ck_assert_int_eq(outcome, AUTH_OK);
 }
 END_TEST
 
@@ -336,12 +336,12 @@ START_TEST(a_login_that_is_kept_is_good_beside_the_new_one)
     for (uint64_t i = 0; i < 4; i++) {
         struct verify v = {.conn = i,
                            .secret = &new,
-                           .kept = i < 3 ? &old : NULL, /* its time is over */
+                           .previous = i < 3 ? &old : NULL, /* its time is over */
                            .source = source,
                            .username = slice_from_text("ann"),
                            .password = slice_from_text(passwords[i])};
         ck_assert_int_eq(auth_check(a, &v, now_ms), AUTH_WAIT);
-        expect(i, i < 2 ? AUTH_GOOD : AUTH_BAD);
+        expect(i, i < 2 ? AUTH_OK : AUTH_BAD);
     }
 }
 END_TEST
@@ -366,13 +366,13 @@ START_TEST(too_many_that_wait_cost_the_address_they_come_from)
         expect(0, AUTH_BAD);
     }
     s = secret_of("ann", "right", 0);
-    for (uint64_t i = 100; i < 110 + AUTH_WAITING_MOST; i++)
+    for (uint64_t i = 100; i < 110 + AUTH_WAITING_MAX; i++)
         guess((uint16_t)(10 + i % NOISY), i);
     ck_assert_int_eq(check_from(2, 1, "ann", "right"), AUTH_WAIT);
     unsigned busy = 0;
     while ((got = result()).conn != 1)
         busy += got.outcome == AUTH_BUSY;
-    ck_assert_int_eq(got.outcome, AUTH_GOOD);
+    ck_assert_int_eq(got.outcome, AUTH_OK);
     ck_assert_uint_gt(busy, 0);
 }
 END_TEST
@@ -397,7 +397,7 @@ told_by_this_one(bool has_news)
 {
     struct bytes body = {0};
     if (has_news)
-        ck_assert(auth_put_news(a, &body));
+        ck_assert(auth_put_updates(a, &body));
     else
         auth_put_known(a, &body);
     return body;
@@ -406,7 +406,7 @@ told_by_this_one(bool has_news)
 static void
 become_another(void)
 {
-    const struct auth_options options = {.bell_cb = ring, .is_wanted_cb = is_wanted};
+    const struct auth_options options = {.wakeup_cb = ring, .is_wanted_cb = is_wanted};
     auth_close(a);
     ck_assert_int_eq(auth_open(&options, &a), ST_OK);
 }
@@ -414,11 +414,11 @@ become_another(void)
 START_TEST(what_another_node_has_verified_costs_nothing)
 {
     ck_assert_int_eq(check(1, "ann", "right"), AUTH_WAIT);
-    ck_assert_int_eq(result().outcome, AUTH_GOOD);
+    ck_assert_int_eq(result().outcome, AUTH_OK);
     struct bytes body = told_by_this_one(_i == 0);
     become_another();
     ck_assert_int_eq(auth_learn(a, 7, slice_of(body.data, body.size)), ST_OK);
-    ck_assert_int_eq(check(2, "ann", "right"), AUTH_GOOD);
+    ck_assert_int_eq(check(2, "ann", "right"), AUTH_OK);
     ck_assert_int_eq(check(3, "ann", "wrong"), AUTH_WAIT);
     ck_assert_int_eq(result().outcome, AUTH_BAD);
     bytes_fini(&body);
@@ -428,7 +428,7 @@ END_TEST
 START_TEST(a_login_that_was_changed_meanwhile_is_verified_anew)
 {
     ck_assert_int_eq(check(1, "ann", "right"), AUTH_WAIT);
-    ck_assert_int_eq(result().outcome, AUTH_GOOD);
+    ck_assert_int_eq(result().outcome, AUTH_OK);
     struct bytes body = told_by_this_one(false);
     become_another();
     ck_assert_int_eq(auth_learn(a, 7, slice_of(body.data, body.size)), ST_OK);
@@ -443,14 +443,14 @@ END_TEST
 START_TEST(a_new_key_of_a_node_forgets_what_it_said_before)
 {
     ck_assert_int_eq(check(1, "ann", "right"), AUTH_WAIT);
-    ck_assert_int_eq(result().outcome, AUTH_GOOD);
+    ck_assert_int_eq(result().outcome, AUTH_OK);
     struct bytes body = told_by_this_one(false);
     become_another();
     struct bytes empty = told_by_this_one(false);
     ck_assert_int_eq(auth_learn(a, 7, slice_of(body.data, body.size)), ST_OK);
     ck_assert_int_eq(auth_learn(a, 7, slice_of(empty.data, empty.size)), ST_OK);
     ck_assert_int_eq(check(2, "ann", "right"), AUTH_WAIT);
-    ck_assert_int_eq(result().outcome, AUTH_GOOD);
+    ck_assert_int_eq(result().outcome, AUTH_OK);
     bytes_fini(&body);
     bytes_fini(&empty);
 }

@@ -36,7 +36,7 @@ START_TEST(answers_are_never_later_than_the_most)
         ck_assert_uint_ge(next, wait);
         wait = next;
     }
-    ck_assert_uint_eq(wait, THROTTLE_MOST_MS);
+    ck_assert_uint_eq(wait, THROTTLE_MAX_MS);
 }
 END_TEST
 
@@ -51,7 +51,7 @@ START_TEST(all_is_forgotten_soon)
 {
     for (int i = 0; i < 100000; i++)
         (void)throttle_failed(t, 7, NOW);
-    uint64_t later = NOW + THROTTLE_MOST_MS + THROTTLE_FREE * THROTTLE_LEAK_MS;
+    uint64_t later = NOW + THROTTLE_MAX_MS + THROTTLE_FREE * THROTTLE_LEAK_MS;
     ck_assert_uint_eq(throttle_failed(t, 7, later), 0);
 }
 END_TEST

@@ -111,11 +111,11 @@ START_TEST(what_is_left_over_is_not_done)
 END_TEST
 
 static void
-check_varint(struct slice text, bool is_good, uint64_t value)
+check_varint(struct slice text, bool is_valid, uint64_t value)
 {
     struct reader r = reader_of(text);
     ck_assert_uint_eq(read_varint(&r), value);
-    ck_assert_int_eq(reader_done(&r), is_good);
+    ck_assert_int_eq(reader_done(&r), is_valid);
 }
 
 START_TEST(a_varint_has_one_encoding)

@@ -64,10 +64,10 @@ START_TEST(parts_extend_to_the_whole)
     uint64_t seed = 6;
     for (size_t i = 0; i < sizeof(data); i++)
         data[i] = (uint8_t)random_next(&seed);
-    uint32_t whole = crc32c(0, data, sizeof(data));
+    uint32_t complete = crc32c(0, data, sizeof(data));
     for (size_t cut = 0; cut <= sizeof(data); cut += 97)
         ck_assert_uint_eq(crc32c(crc32c(0, data, cut), data + cut, sizeof(data) - cut),
-                          whole);
+                          complete);
 }
 END_TEST
 
@@ -77,12 +77,12 @@ START_TEST(two_values_join_to_that_of_both_stretches)
     uint64_t seed = 7;
     for (size_t i = 0; i < sizeof(data); i++)
         data[i] = (uint8_t)random_next(&seed);
-    uint32_t whole = crc32c(0, data, sizeof(data));
+    uint32_t complete = crc32c(0, data, sizeof(data));
     for (size_t cut = 0; cut <= sizeof(data); cut += 61)
         ck_assert_uint_eq(crc32c_join(crc32c(0, data, cut),
                                       crc32c(0, data + cut, sizeof(data) - cut),
                                       sizeof(data) - cut),
-                          whole);
+                          complete);
 }
 END_TEST
 

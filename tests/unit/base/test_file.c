@@ -35,7 +35,7 @@ START_TEST(a_file_comes_back_as_it_was_made)
     bytes_put_text(&text, "before");
     for (int i = 0; i < 10000; i++)
         bytes_put_u8(&text, (uint8_t)i);
-    ck_assert_int_eq(file_make(path, slice_of(text.data, text.size)), ST_OK);
+    ck_assert_int_eq(file_create(path, slice_of(text.data, text.size)), ST_OK);
     ck_assert_int_eq(stat(path, &st), 0);
     ck_assert_uint_eq(st.st_mode & 0777, 0600);
     bytes_put_u8(&back, 'x'); /* it is appended */
@@ -54,11 +54,11 @@ START_TEST(what_is_there_stays_and_what_is_not_is_told)
     struct bytes back = {0};
     ck_assert_int_eq(file_read(path, 10, &back), ST_IO);
     ck_assert_int_eq(errno, ENOENT);
-    ck_assert_int_eq(file_make(path, slice_from_text("old")), ST_OK);
-    ck_assert_int_eq(file_make(path, slice_from_text("new")), ST_EXISTS);
+    ck_assert_int_eq(file_create(path, slice_from_text("old")), ST_OK);
+    ck_assert_int_eq(file_create(path, slice_from_text("new")), ST_EXISTS);
     ck_assert_int_eq(file_read(path, 3, &back), ST_OK);
     ck_assert_mem_eq(back.data, "old", 3);
-    ck_assert_int_eq(file_make("/nonexistent/x", slice_from_text("")), ST_IO);
+    ck_assert_int_eq(file_create("/nonexistent/x", slice_from_text("")), ST_IO);
     ck_assert_int_eq(errno, ENOENT);
     bytes_fini(&back);
 }

@@ -9,24 +9,24 @@
 #define NODES 500
 
 static const struct heap_node *
-least_of(const struct heap_node *nodes)
+min_of(const struct heap_node *nodes)
 {
-    const struct heap_node *least = NULL;
+    const struct heap_node *min = NULL;
     for (size_t i = 0; i < NODES; i++)
-        if (heap_is_linked(&nodes[i]) && (least == NULL || nodes[i].at < least->at))
-            least = &nodes[i];
-    return least;
+        if (heap_is_linked(&nodes[i]) && (min == NULL || nodes[i].at < min->at))
+            min = &nodes[i];
+    return min;
 }
 
 static void
 check_heap(const struct heap *h, const struct heap_node *nodes, size_t count)
 {
-    const struct heap_node *least = least_of(nodes);
+    const struct heap_node *min = min_of(nodes);
     ck_assert_uint_eq(h->count, count);
-    if (least == NULL)
+    if (min == NULL)
         ck_assert_ptr_null(heap_first(h));
     else
-        ck_assert_uint_eq(heap_first(h)->at, least->at);
+        ck_assert_uint_eq(heap_first(h)->at, min->at);
     for (size_t i = 0; i < h->count; i++) {
         ck_assert_uint_eq(h->nodes[i]->position, i + 1);
         ck_assert(i == 0 || h->nodes[(i - 1) / 4]->at <= h->nodes[i]->at);

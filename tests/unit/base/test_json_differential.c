@@ -17,7 +17,7 @@ struct plain {
     const char *at;
     const char *end;
     size_t depth;
-    size_t depth_most;
+    size_t depth_max;
     size_t members; /* of the top level, with raw extents */
     struct slice keys[MEMBERS_MAX];
     struct slice values[MEMBERS_MAX];
@@ -135,8 +135,8 @@ plain_container(struct plain *p, char open, char close)
 {
     bool ok = eat(p, open);
     p->depth++;
-    if (p->depth > p->depth_most)
-        p->depth_most = p->depth;
+    if (p->depth > p->depth_max)
+        p->depth_max = p->depth;
     plain_space(p);
     bool is_done = eat(p, close);
     while (ok && !is_done) {
@@ -204,13 +204,13 @@ plain_parse(struct plain *p, struct slice text)
         return JSON_NOT_JSON;
     if (!is_object)
         return JSON_IS_OTHER;
-    if (p->depth_most > JSON_DEPTH_MAX || p->members > JSON_MEMBERS_MAX)
+    if (p->depth_max > JSON_DEPTH_MAX || p->members > JSON_MEMBERS_MAX)
         return JSON_TOO_DEEP;
     return plain_has_duplicate(p) ? JSON_DUPLICATE : JSON_IS_OBJECT;
 }
 
 /* The generator: a stack of open brackets instead of recursion. */
-static const char *const pieces[] = {
+static const char *const chunks[] = {
     "null",
     "true",
     "false",
@@ -283,7 +283,7 @@ generate(struct bytes *b, uint64_t *seed)
             bytes_put(b, &open[depth - 1], 1);
             is_first = true;
         } else {
-            bytes_put_text(b, pick(seed, pieces, COUNT_OF(pieces)));
+            bytes_put_text(b, pick(seed, chunks, COUNT_OF(chunks)));
         }
         put_space(b, seed);
         while (depth > 1 && !is_first && random_below(seed, 4) == 0)
@@ -339,7 +339,7 @@ check_members(const struct json_object *o, const struct plain *p)
 /* A walk that looks at everything, or skips all that is nested, ends well exactly where
  * the text is JSON that is not too deep. */
 static void
-check_walk(struct slice text, enum json_outcome expected, size_t depth_most)
+check_walk(struct slice text, enum json_outcome expected, size_t depth_max)
 {
     for (int skips = 0; skips < 2; skips++) {
         struct json_walk w;
@@ -353,7 +353,7 @@ check_walk(struct slice text, enum json_outcome expected, size_t depth_most)
             more = json_walk_next(&w, &item);
         }
         ck_assert_msg(json_walk_is_done(&w) ==
-                          (expected != JSON_NOT_JSON && depth_most <= JSON_DEPTH_MAX),
+                          (expected != JSON_NOT_JSON && depth_max <= JSON_DEPTH_MAX),
                       "%d, skips %d: %.*s", expected, skips, (int)text.size,
                       (const char *)text.data);
     }
@@ -380,7 +380,7 @@ START_TEST(both_readers_agree_on_generated_texts)
                       expected, (int)text.size, (const char *)text.data);
         if (outcome == JSON_IS_OBJECT)
             check_members(&o, &p);
-        check_walk(text, outcome, p.depth_most);
+        check_walk(text, outcome, p.depth_max);
         seen[outcome]++;
     }
     /* The generator is worth something only when it makes enough of each. */

@@ -4,13 +4,13 @@
 
 #include "suites.h"
 
-struct whole_case {
+struct complete_case {
     const char *text;
     enum status status;
     int64_t value;
 };
 
-static const struct whole_case whole_cases[] = {
+static const struct complete_case complete_cases[] = {
     {"0", ST_OK, 0},
     {"-0", ST_OK, 0},
     {"0.0", ST_OK, 0},
@@ -76,9 +76,9 @@ static const struct whole_case whole_cases[] = {
 
 START_TEST(whole_numbers_are_exact)
 {
-    const struct whole_case *c = &whole_cases[_i];
+    const struct complete_case *c = &complete_cases[_i];
     int64_t value = 77;
-    ck_assert_msg(json_whole(slice_from_text(c->text), &value) == c->status, "%s",
+    ck_assert_msg(json_integer(slice_from_text(c->text), &value) == c->status, "%s",
                   c->text);
     ck_assert_int_eq(value, c->status == ST_OK ? c->value : 77);
 }
@@ -88,7 +88,7 @@ static void
 check_ok(struct bytes *b, int64_t expected)
 {
     int64_t value = 77;
-    ck_assert_msg(json_whole(bytes_slice(b), &value) == ST_OK, "%.*s", (int)b->size,
+    ck_assert_msg(json_integer(bytes_slice(b), &value) == ST_OK, "%.*s", (int)b->size,
                   (const char *)b->data);
     ck_assert_int_eq(value, expected);
     bytes_clear(b);
@@ -131,19 +131,19 @@ START_TEST(long_numbers_take_no_long_time)
     int64_t value = 77;
     bytes_put_text(&b, "1");
     memset(bytes_extend(&b, 1000000), '0', 1000000);
-    ck_assert_int_eq(json_whole(bytes_slice(&b), &value), ST_RANGE);
+    ck_assert_int_eq(json_integer(bytes_slice(&b), &value), ST_RANGE);
     bytes_put_text(&b, "e-1000000");
-    ck_assert_int_eq(json_whole(bytes_slice(&b), &value), ST_OK);
+    ck_assert_int_eq(json_integer(bytes_slice(&b), &value), ST_OK);
     ck_assert_int_eq(value, 1);
     bytes_clear(&b);
     bytes_put_text(&b, "0.");
     memset(bytes_extend(&b, 1000000), '0', 1000000);
     bytes_put_text(&b, "42e1000002");
-    ck_assert_int_eq(json_whole(bytes_slice(&b), &value), ST_OK);
+    ck_assert_int_eq(json_integer(bytes_slice(&b), &value), ST_OK);
     ck_assert_int_eq(value, 42);
     bytes_clear(&b);
     memset(bytes_extend(&b, 1000000), '9', 1000000);
-    ck_assert_int_eq(json_whole(bytes_slice(&b), &value), ST_RANGE);
+    ck_assert_int_eq(json_integer(bytes_slice(&b), &value), ST_RANGE);
     ck_assert_int_eq(value, 42);
     bytes_fini(&b);
 }
@@ -201,7 +201,8 @@ suite_json_number(void)
     };
     Suite *suite = suite_of("json number", tests, COUNT_OF(tests));
     TCase *table = tcase_create("json number table");
-    tcase_add_loop_test(table, whole_numbers_are_exact, 0, (int)COUNT_OF(whole_cases));
+    tcase_add_loop_test(table, whole_numbers_are_exact, 0,
+                        (int)COUNT_OF(complete_cases));
     suite_add_tcase(suite, table);
     return suite;
 }

@@ -15,7 +15,7 @@ struct json_case {
         text, sizeof(text) - 1                                                         \
     }
 
-static const struct json_case good_values[] = {
+static const struct json_case valid_values[] = {
     CASE("null"),
     CASE("true"),
     CASE("false"),
@@ -283,12 +283,12 @@ outcome_in(const char *before, const struct json_case *c, const char *after)
 
 START_TEST(good_values_are_taken_everywhere)
 {
-    const struct json_case *c = &good_values[_i];
-    enum json_outcome whole = c->text[0] != '{' ? JSON_IS_OTHER : JSON_IS_OBJECT;
+    const struct json_case *c = &valid_values[_i];
+    enum json_outcome complete = c->text[0] != '{' ? JSON_IS_OTHER : JSON_IS_OBJECT;
     if (strcmp(c->text, "{\"a\":1,\"a\":2}") == 0)
-        whole = JSON_DUPLICATE;
-    check_outcome("", c, "", whole);
-    check_outcome(" \t\r\n", c, " \t\r\n", whole);
+        complete = JSON_DUPLICATE;
+    check_outcome("", c, "", complete);
+    check_outcome(" \t\r\n", c, " \t\r\n", complete);
     check_outcome("{\"k\":", c, "}", JSON_IS_OBJECT);
     check_outcome("{ \"j\" : 1 , \"k\" : ", c, " , \"l\" : 2 } \n", JSON_IS_OBJECT);
     check_outcome("[", c, "]", JSON_IS_OTHER);
@@ -367,7 +367,7 @@ suite_json_values(void)
     Suite *suite = suite_create("json values");
     TCase *values = tcase_create("json values");
     tcase_add_loop_test(values, good_values_are_taken_everywhere, 0,
-                        (int)COUNT_OF(good_values));
+                        (int)COUNT_OF(valid_values));
     tcase_add_loop_test(values, bad_values_are_refused_everywhere, 0,
                         (int)COUNT_OF(bad_values));
     tcase_add_test(values, a_walk_gives_lists_of_objects_in_one_pass);

@@ -232,24 +232,24 @@ END_TEST
 START_TEST(what_others_cause_is_logged_once_in_ten_seconds)
 {
     struct log_limit l = {0};
-    uint64_t left_out = 0;
-    ck_assert(log_limit_take(&l, 1000, "e", "a", &left_out));
-    ck_assert(log_limit_take(&l, 1000, "e", "b", &left_out));
-    ck_assert(log_limit_take(&l, 1000, "f", "a", &left_out));
-    ck_assert(!log_limit_take(&l, 10999, "e", "a", &left_out));
-    ck_assert(!log_limit_take(&l, 10999, "e", "b", &left_out));
-    ck_assert(log_limit_take(&l, 11000, "f", "a", &left_out));
-    ck_assert_uint_eq(left_out, 0);
-    ck_assert(log_limit_take(&l, 11000, "e", "a", &left_out));
-    ck_assert_uint_eq(left_out, 2);
+    uint64_t suppressed = 0;
+    ck_assert(log_limit_allow(&l, 1000, "e", "a", &suppressed));
+    ck_assert(log_limit_allow(&l, 1000, "e", "b", &suppressed));
+    ck_assert(log_limit_allow(&l, 1000, "f", "a", &suppressed));
+    ck_assert(!log_limit_allow(&l, 10999, "e", "a", &suppressed));
+    ck_assert(!log_limit_allow(&l, 10999, "e", "b", &suppressed));
+    ck_assert(log_limit_allow(&l, 11000, "f", "a", &suppressed));
+    ck_assert_uint_eq(suppressed, 0);
+    ck_assert(log_limit_allow(&l, 11000, "e", "a", &suppressed));
+    ck_assert_uint_eq(suppressed, 2);
     unsigned count = 0;
     for (int i = 0; i < 1000; i++) {
         char text[16];
         (void)snprintf(text, sizeof text, "x%d", i);
-        count += log_limit_take(&l, 11001, "e", text, &left_out);
+        count += log_limit_allow(&l, 11001, "e", text, &suppressed);
     }
     ck_assert_uint_eq(count, LOG_LIMIT_LINES - 1);
-    ck_assert(log_limit_take(&l, 11001, "f", "b", &left_out)); /* not its flood */
+    ck_assert(log_limit_allow(&l, 11001, "f", "b", &suppressed)); /* not its flood */
 }
 END_TEST
 

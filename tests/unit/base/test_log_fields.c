@@ -11,7 +11,7 @@ static char text[4096];
 static const char *
 put(enum log_format format, const char *raw, size_t size, bool is_cut)
 {
-    struct log_line l = {.text = text, .room = sizeof(text) - 1, .format = format};
+    struct log_line l = {.text = text, .capacity = sizeof(text) - 1, .format = format};
     log_fields_put(&l, slice_of(raw, size), is_cut);
     text[l.size] = '\0';
     return text;
@@ -95,9 +95,9 @@ END_TEST
 
 START_TEST(a_field_without_room_is_left_out_whole)
 {
-    struct log_line l = {.text = text, .room = 10, .format = LOG_JSON};
+    struct log_line l = {.text = text, .capacity = 10, .format = LOG_JSON};
     log_fields_put(&l, LITERAL("a=1 b=22222222222 c=3"), false);
-    ck_assert(l.is_cut);
+    ck_assert(l.is_truncated);
     ck_assert_slice_eq(slice_of(text, l.size), LITERAL(",\"a\":1"));
 }
 END_TEST
@@ -114,7 +114,8 @@ START_TEST(any_bytes_become_json)
         size_t size = random_below(&seed, sizeof(raw));
         for (size_t i = 0; i < size; i++)
             raw[i] = alphabet[random_below(&seed, sizeof(alphabet))];
-        struct log_line l = {.text = text, .room = sizeof(text), .format = LOG_JSON};
+        struct log_line l = {
+            .text = text, .capacity = sizeof(text), .format = LOG_JSON};
         memcpy(text, "{\"x\":0", 6);
         l.size = 6;
         log_fields_put(&l, slice_of(raw, size), round % 2 == 0);

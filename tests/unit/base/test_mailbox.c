@@ -18,12 +18,15 @@ struct letter {
 };
 
 static void
-put_letters(struct mailbox *box, struct letter *letters, size_t count, bool expect_bell)
+put_letters(struct mailbox *box,
+            struct letter *letters,
+            size_t count,
+            bool expect_wakeup)
 {
-    struct mail_chain chain = {NULL, NULL};
+    struct mail_list chain = {NULL, NULL};
     for (size_t i = 0; i < count; i++)
-        mail_chain_add(&chain, &letters[i].mail);
-    ck_assert_int_eq(mailbox_put(box, &chain), expect_bell);
+        mail_list_add(&chain, &letters[i].mail);
+    ck_assert_int_eq(mailbox_put(box, &chain), expect_wakeup);
     ck_assert_ptr_null(chain.first);
     ck_assert_ptr_null(chain.last);
 }
@@ -49,10 +52,10 @@ END_TEST
 
 START_TEST(a_chain_is_walked_first_put_first)
 {
-    struct mail_chain chain = {NULL, NULL};
+    struct mail_list chain = {NULL, NULL};
     struct letter letters[3] = {{{NULL}, 0, 0}};
     for (int i = 0; i < 3; i++)
-        mail_chain_add(&chain, &letters[i].mail);
+        mail_list_add(&chain, &letters[i].mail);
     ck_assert_ptr_eq(chain.first, &letters[0].mail);
     ck_assert_ptr_eq(chain.first->next, &letters[1].mail);
     ck_assert_ptr_eq(chain.last, &letters[2].mail);
@@ -60,10 +63,10 @@ START_TEST(a_chain_is_walked_first_put_first)
 }
 END_TEST
 
-START_TEST(an_empty_chain_rings_no_bell)
+START_TEST(an_empty_chain_rings_no_wakeup)
 {
     struct mailbox box;
-    struct mail_chain chain = {NULL, NULL};
+    struct mail_list chain = {NULL, NULL};
     mailbox_init(&box);
     ck_assert(!mailbox_put(&box, &chain));
     ck_assert_ptr_null(mailbox_take(&box));
@@ -84,10 +87,10 @@ send_all(void *arg)
     uint32_t sender = atomic_fetch_add(&office->next_sender, 1);
     struct letter *letters = malloc(MAILS * sizeof(*letters));
     for (uint32_t sent = 0; sent < MAILS;) {
-        struct mail_chain chain = {NULL, NULL};
+        struct mail_list chain = {NULL, NULL};
         for (uint32_t i = 0; i < 1 + sent % BURST && sent < MAILS; i++) {
             letters[sent] = (struct letter){{NULL}, sender, sent};
-            mail_chain_add(&chain, &letters[sent].mail);
+            mail_list_add(&chain, &letters[sent].mail);
             sent++;
         }
         if (mailbox_put(&office->box, &chain))
@@ -134,7 +137,7 @@ suite_mailbox(void)
     const TTest *const tests[] = {
         mail_comes_out_oldest_first,
         a_chain_is_walked_first_put_first,
-        an_empty_chain_rings_no_bell,
+        an_empty_chain_rings_no_wakeup,
         each_senders_order_is_kept_between_threads,
     };
     return suite_of("mailbox", tests, COUNT_OF(tests));

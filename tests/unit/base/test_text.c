@@ -9,7 +9,7 @@ struct utf8_case {
     bool is_valid;
 };
 
-#define GOOD(text)                                                                     \
+#define VALID(text)                                                                    \
     {                                                                                  \
         text, sizeof(text) - 1, true                                                   \
     }
@@ -19,22 +19,22 @@ struct utf8_case {
     }
 
 static const struct utf8_case utf8_cases[] = {
-    GOOD(""),
-    GOOD("a"),
-    GOOD("\0"),
-    GOOD("\x7f"),
-    GOOD("\xc2\x80"),
-    GOOD("\xdf\xbf"),
-    GOOD("\xe0\xa0\x80"),
-    GOOD("\xec\xbf\xbf"),
-    GOOD("\xed\x9f\xbf"),
-    GOOD("\xee\x80\x80"),
-    GOOD("\xef\xbf\xbf"),
-    GOOD("\xf0\x90\x80\x80"),
-    GOOD("\xf3\xbf\xbf\xbf"),
-    GOOD("\xf4\x8f\xbf\xbf"),
-    GOOD("\xef\xbb\xbf"),
-    GOOD("\xce\xba\xe1\xbd\xb9\xcf\x83\xce\xbc\xce\xb5 \xf0\x9f\x98\x80!"),
+    VALID(""),
+    VALID("a"),
+    VALID("\0"),
+    VALID("\x7f"),
+    VALID("\xc2\x80"),
+    VALID("\xdf\xbf"),
+    VALID("\xe0\xa0\x80"),
+    VALID("\xec\xbf\xbf"),
+    VALID("\xed\x9f\xbf"),
+    VALID("\xee\x80\x80"),
+    VALID("\xef\xbf\xbf"),
+    VALID("\xf0\x90\x80\x80"),
+    VALID("\xf3\xbf\xbf\xbf"),
+    VALID("\xf4\x8f\xbf\xbf"),
+    VALID("\xef\xbb\xbf"),
+    VALID("\xce\xba\xe1\xbd\xb9\xcf\x83\xce\xbc\xce\xb5 \xf0\x9f\x98\x80!"),
     BAD("\x80"),
     BAD("\xbf"),
     BAD("\xc0\x80"),
@@ -115,8 +115,8 @@ START_TEST(every_code_point_is_valid_and_nothing_shorter)
         b[0] = (uint8_t)(0xf0u << (4 - size) | code >> (6 * (size - 1)));
         bool is_surrogate = code >= 0xd800 && code < 0xe000;
         ck_assert_int_eq(utf8_is_valid(slice_of(b, size)), !is_surrogate);
-        for (size_t part = 1; part < size; part++)
-            ck_assert(!utf8_is_valid(slice_of(b, part)));
+        for (size_t lq = 1; lq < size; lq++)
+            ck_assert(!utf8_is_valid(slice_of(b, lq)));
     }
 }
 END_TEST

@@ -40,14 +40,14 @@ END_TEST
 
 START_TEST(what_is_no_uuid_is_refused)
 {
-    const char *good = "017f22e2-79b0-7cc3-98c4-dc0c0c07398f";
+    const char *valid = "017f22e2-79b0-7cc3-98c4-dc0c0c07398f";
     struct uuid id = uuid7_make(1, 2, 3);
     struct uuid before = id;
     char text[UUID_TEXT_SIZE + 1];
     static const char bad[] = "g`@G/:-\xff\x10 ";
     for (size_t at = 0; at < UUID_TEXT_SIZE; at++) {
         for (size_t i = 0; i < sizeof(bad); i++) {
-            memcpy(text, good, sizeof(text));
+            memcpy(text, valid, sizeof(text));
             if (text[at] == bad[i])
                 continue;
             text[at] = bad[i];
@@ -55,7 +55,7 @@ START_TEST(what_is_no_uuid_is_refused)
                              ST_INVALID);
         }
     }
-    ck_assert_int_eq(uuid_parse(slice_of(good, 35), &id), ST_INVALID);
+    ck_assert_int_eq(uuid_parse(slice_of(valid, 35), &id), ST_INVALID);
     ck_assert_int_eq(uuid_parse(LITERAL("017f22e2-79b0-7cc3-98c4-dc0c0c07398f0"), &id),
                      ST_INVALID);
     ck_assert_int_eq(uuid_parse(LITERAL("{17f22e2-79b0-7cc3-98c4-dc0c0c07398}"), &id),

@@ -49,40 +49,41 @@ set_setting(struct world *w, enum setting_id id, uint64_t value)
         broker_set_settings(w->b, slice_from_text("demo"), &change, &batch), ST_OK);
 }
 
-struct call *
-call_about(enum call_verb verb, uint64_t conn, uint8_t entries)
+struct api_request *
+call_about(enum api_operation verb, uint64_t conn, uint8_t entries)
 {
-    struct call *call = call_new(verb, conn, slice_from_text("demo"), entries);
-    ck_assert_ptr_nonnull(call);
-    return call;
+    struct api_request *api_request =
+        api_request_new(verb, conn, slice_from_text("demo"), entries);
+    ck_assert_ptr_nonnull(api_request);
+    return api_request;
 }
 
-struct call *
-answered(struct world *w)
+struct api_request *
+replied(struct world *w)
 {
-    static struct mail_chain chain; /* of a test's process */
+    static struct mail_list chain; /* of a test's process */
     world_commit(w);
     ck_assert_pstr_eq(world_check(w), NULL);
-    struct parcel *parcel;
-    while ((parcel = world_parcel(w, &chain)) != NULL) {
-        if (parcel->kind == PARCEL_CALL)
-            return (struct call *)(void *)parcel;
-        parcel_free(parcel);
+    struct rpc_msg *rpc;
+    while ((rpc = world_rpc(w, &chain)) != NULL) {
+        if (rpc->kind == RPC_API_REQUEST)
+            return (struct api_request *)(void *)rpc;
+        rpc_free(rpc);
     }
     return NULL;
 }
 
-struct call *
-ask(struct world *w, struct call *call)
+struct api_request *
+ask(struct world *w, struct api_request *api_request)
 {
-    broker_handle(w->b, &call->parcel);
-    struct call *reply = answered(w);
-    ck_assert(reply == NULL || reply == call);
+    broker_handle(w->b, &api_request->rpc);
+    struct api_request *reply = replied(w);
+    ck_assert(reply == NULL || reply == api_request);
     return reply;
 }
 
 void
-fill_send(struct call_send *send, const char *text)
+fill_send(struct api_send *send, const char *text)
 {
     send->publish.body = world_body(text, NULL);
     send->publish.fields.type = 1;
@@ -91,70 +92,70 @@ fill_send(struct call_send *send, const char *text)
 struct uuid
 send_text(struct world *w, const char *text, uint32_t delay_secs)
 {
-    struct call *call = call_about(CALL_SEND, 1, 1);
-    fill_send(&call->send[0], text);
-    call->send[0].has_delay = true;
-    call->send[0].publish.fields.delay_secs = delay_secs;
-    broker_handle(w->b, &call->parcel);
-    struct call *reply;
-    while ((reply = answered(w)) != call) { /* polls that it has served */
+    struct api_request *api_request = call_about(API_SEND, 1, 1);
+    fill_send(&api_request->send[0], text);
+    api_request->send[0].has_delay = true;
+    api_request->send[0].publish.fields.delay_secs = delay_secs;
+    broker_handle(w->b, &api_request->rpc);
+    struct api_request *reply;
+    while ((reply = replied(w)) != api_request) { /* polls that it has served */
         ck_assert_ptr_nonnull(reply);
-        parcel_free(&reply->parcel);
+        rpc_free(&reply->rpc);
     }
     ck_assert_uint_eq(reply->code + reply->results[0].code, 0);
     struct uuid id = reply->results[0].id;
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
     return id;
 }
 
 void
 send_many(struct world *w, int count)
 {
-    for (; count > 0; count -= CALL_ENTRIES) {
-        struct call *call = call_about(CALL_SEND, 1, CALL_ENTRIES);
-        for (int i = 0; i < CALL_ENTRIES; i++)
-            fill_send(&call->send[i], "x");
-        broker_handle(w->b, &call->parcel);
+    for (; count > 0; count -= API_ENTRIES) {
+        struct api_request *api_request = call_about(API_SEND, 1, API_ENTRIES);
+        for (int i = 0; i < API_ENTRIES; i++)
+            fill_send(&api_request->send[i], "x");
+        broker_handle(w->b, &api_request->rpc);
     }
     world_commit(w);
     world_drain(w);
 }
 
-struct call_handle
+struct api_receipt_handle
 receive(struct world *w)
 {
-    struct call_handle handle = {.lease = 0};
-    struct call *call = call_about(CALL_RECEIVE, 2, 1);
-    call->has_lease = true;
-    call->lease_secs = 10;
-    struct call *reply = ask(w, call);
+    struct api_receipt_handle handle = {.lease = 0};
+    struct api_request *api_request = call_about(API_RECEIVE, 2, 1);
+    api_request->has_lease = true;
+    api_request->lease_secs = 10;
+    struct api_request *reply = ask(w, api_request);
     ck_assert_ptr_nonnull(reply);
     ck_assert_uint_eq(reply->code, 0);
     if (reply->message_count > 0)
         handle = reply->messages[0].handle;
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
     return handle;
 }
 
 unsigned
 settle_by(struct world *w,
-          enum call_verb verb,
-          const struct call_handle *handle,
+          enum api_operation verb,
+          const struct api_receipt_handle *handle,
           uint32_t secs,
           uint8_t flags)
 {
-    struct call *call = call_about(verb, 3, 1);
-    call->handles[0] = *handle;
-    call->handle_secs[0] = secs;
-    call->flags = flags;
-    struct call *reply = ask(w, call);
+    struct api_request *api_request = call_about(verb, 3, 1);
+    api_request->handles[0] = *handle;
+    api_request->handle_secs[0] = secs;
+    api_request->flags = flags;
+    struct api_request *reply = ask(w, api_request);
     unsigned code = reply->results[0].code;
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
     return code;
 }
 
 unsigned
-delete_message(struct world *w, const struct call_handle *handle)
+delete_message(struct world *w, const struct api_receipt_handle *handle)
 {
-    return settle_by(w, CALL_DELETE, handle, 0, 0);
+    return settle_by(w, API_DELETE, handle, 0, 0);
 }

@@ -13,25 +13,25 @@ void set_setting(struct world *w, enum setting_id id, uint64_t value);
 /* A subscriber, which holds ten messages at most. */
 void subscribe(struct world *w, uint64_t conn);
 
-struct call *call_about(enum call_verb verb, uint64_t conn, uint8_t entries);
-void fill_send(struct call_send *send, const char *text);
+struct api_request *call_about(enum api_operation verb, uint64_t conn, uint8_t entries);
+void fill_send(struct api_send *send, const char *text);
 /* The next call that was answered, or NULL; the caller frees it. */
-struct call *answered(struct world *w);
+struct api_request *replied(struct world *w);
 /* Takes the call and gives it back with its answer; NULL: it waits. */
-struct call *ask(struct world *w, struct call *call);
+struct api_request *ask(struct world *w, struct api_request *api_request);
 
 /* The same for one message each. */
 struct uuid send_text(struct world *w, const char *text, uint32_t delay_secs);
-/* A multiple of CALL_ENTRIES, committed. */
+/* A multiple of API_ENTRIES, committed. */
 void send_many(struct world *w, int count);
 /* With a lease of 10 s. lease 0: there was none. */
-struct call_handle receive(struct world *w);
+struct api_receipt_handle receive(struct world *w);
 /* By handle; gives the code. */
 unsigned settle_by(struct world *w,
-                   enum call_verb verb,
-                   const struct call_handle *handle,
+                   enum api_operation verb,
+                   const struct api_receipt_handle *handle,
                    uint32_t secs,
                    uint8_t flags);
-unsigned delete_message(struct world *w, const struct call_handle *handle);
+unsigned delete_message(struct world *w, const struct api_receipt_handle *handle);
 
 #endif

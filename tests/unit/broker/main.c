@@ -9,7 +9,7 @@ int
 main(void)
 {
     record_decode_always();
-    SRunner *runner = srunner_create(suite_parcel());
+    SRunner *runner = srunner_create(suite_rpc());
     srunner_add_suite(runner, suite_access());
     srunner_add_suite(runner, suite_validation());
     srunner_add_suite(runner, suite_audit());

@@ -64,7 +64,7 @@ model_message(struct model *m, const struct uuid *id)
 }
 
 struct request *
-model_request(struct model *m, struct model_client *client, enum parcel_kind kind)
+model_request(struct model *m, struct model_client *client, enum rpc_kind kind)
 {
     (void)m;
     uint64_t context = client->asked++;
@@ -106,18 +106,18 @@ on_login(struct model *m, struct model_client *client, const struct request *r)
 static void
 on_success(struct model *m, struct model_client *client, const struct request *r)
 {
-    if (r->parcel.kind == PARCEL_LOGIN)
+    if (r->rpc.kind == RPC_LOGIN)
         on_login(m, client, r);
-    if (r->reply.shape == REPLY_ID && r->parcel.kind != PARCEL_SETTLE) {
+    if (r->reply.shape == REPLY_ID && r->rpc.kind != RPC_SETTLE) {
         struct model_message *message = model_message(m, &r->reply.id);
         ck_assert(!message->is_confirmed);
         message->is_confirmed = true;
-        message->durability =
-            r->parcel.kind == PARCEL_PUBLISH ? r->publish.fields.durability
-            : r->parcel.kind == PARCEL_ADMIN ? r->admin->publish.fields.durability
-                                             : r->login->publish.fields.durability;
+        message->durability = r->rpc.kind == RPC_PUBLISH ? r->publish.fields.durability
+                              : r->rpc.kind == RPC_ADMIN
+                                  ? r->admin->publish.fields.durability
+                                  : r->login->publish.fields.durability;
     }
-    if (r->parcel.kind == PARCEL_SETTLE && r->settle.outcome == OUTCOME_ACK) {
+    if (r->rpc.kind == RPC_SETTLE && r->settle.outcome == OUTCOME_ACK) {
         model_message(m, &r->settle.id)->is_acked = true;
         m->acked++;
     }
@@ -126,20 +126,20 @@ on_success(struct model *m, struct model_client *client, const struct request *r
 static void
 on_reply(struct model *m, const struct request *r)
 {
-    struct model_client *client = client_of(m, r->parcel.conn);
+    struct model_client *client = client_of(m, r->rpc.conn);
     if (client == NULL)
         return; /* it has gone */
     uint64_t context;
     ck_assert_uint_eq(r->context_size, sizeof context);
     memcpy(&context, r->context, sizeof context);
-    ck_assert_uint_eq(context, client->answered); /* in order, none twice, none lost */
-    client->answered++;
+    ck_assert_uint_eq(context, client->replied); /* in order, none twice, none lost */
+    client->replied++;
     if (r->reply.code == 0)
         on_success(m, client, r);
     if (r->reply.after == AFTER_NOTHING)
         return;
-    if (r->parcel.kind == PARCEL_REFUSED)
-        broker_handle(m->world.b, &world_signal(PARCEL_CLOSED, client->conn)->parcel);
+    if (r->rpc.kind == RPC_REFUSED)
+        broker_handle(m->world.b, &world_signal(RPC_CLOSED, client->conn)->rpc);
     memset(client, 0, sizeof *client);
 }
 
@@ -160,7 +160,7 @@ check_committed(struct model *m, const struct model_message *message)
 static void
 on_delivery(struct model *m, const struct delivery *d)
 {
-    struct model_client *client = client_of(m, d->parcel.conn);
+    struct model_client *client = client_of(m, d->rpc.conn);
     m->delivered++;
     if (d->has_id) {
         ck_assert(!model_message(m, &d->id)->is_acked);
@@ -180,17 +180,17 @@ on_delivery(struct model *m, const struct delivery *d)
 void
 model_receive(struct model *m)
 {
-    struct mail_chain chain = {NULL, NULL};
-    struct parcel *parcel;
-    while ((parcel = world_parcel(&m->world, &chain)) != NULL) {
+    struct mail_list chain = {NULL, NULL};
+    struct rpc_msg *rpc;
+    while ((rpc = world_rpc(&m->world, &chain)) != NULL) {
         ck_assert(!m->is_held);
-        if (parcel->kind <= PARCEL_REFUSED)
-            on_reply(m, (const struct request *)(const void *)parcel);
-        else if (parcel->kind == PARCEL_DELIVERY)
-            on_delivery(m, (const struct delivery *)(const void *)parcel);
-        else if (parcel->kind == PARCEL_CLOSE && client_of(m, parcel->conn) != NULL)
-            memset(client_of(m, parcel->conn), 0, sizeof m->clients[0]);
-        parcel_free(parcel);
+        if (rpc->kind <= RPC_REFUSED)
+            on_reply(m, (const struct request *)(const void *)rpc);
+        else if (rpc->kind == RPC_DELIVERY)
+            on_delivery(m, (const struct delivery *)(const void *)rpc);
+        else if (rpc->kind == RPC_CLOSE && client_of(m, rpc->conn) != NULL)
+            memset(client_of(m, rpc->conn), 0, sizeof m->clients[0]);
+        rpc_free(rpc);
     }
 }
 

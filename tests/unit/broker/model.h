@@ -29,10 +29,10 @@ struct model_client {
     uint64_t conn; /* 0 = not connected */
     enum login_role role;
     enum queue_type type;
-    uint64_t asked;    /* requests sent */
-    uint64_t answered; /* replies got */
-    bool is_open;      /* its login was confirmed */
-    bool is_done;      /* it asks for nothing more */
+    uint64_t asked;   /* requests sent */
+    uint64_t replied; /* replies got */
+    bool is_open;     /* its login was confirmed */
+    bool is_done;     /* it asks for nothing more */
     struct uuid got[MODEL_GOT];
     size_t got_count;
 };
@@ -66,7 +66,7 @@ void model_receive(struct model *m);
 void model_settle(struct model *m);
 /* A request of the client, numbered in its context. */
 struct request *
-model_request(struct model *m, struct model_client *client, enum parcel_kind kind);
+model_request(struct model *m, struct model_client *client, enum rpc_kind kind);
 /* The message of this id, a new one if need be. */
 struct model_message *model_message(struct model *m, const struct uuid *id);
 void model_forget_clients(struct model *m);

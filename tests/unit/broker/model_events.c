@@ -70,7 +70,7 @@ log_in(struct model *m)
     client->role = roles[model_random(m, 6)];
     client->type = model_random(m, 8) == 0 ? QUEUE_COPY : QUEUE_DISTRIBUTE;
     m->world.conns[client->conn % WORLD_CONNS] = (struct world_conn){0, 0};
-    struct request *r = model_request(m, client, PARCEL_LOGIN);
+    struct request *r = model_request(m, client, RPC_LOGIN);
     r->login->role = client->role;
     r->login->type = client->type;
     fill_login(m, r);
@@ -86,7 +86,7 @@ publish(struct model *m)
     struct model_client *client = pick_client(m, ROLE_PUBLISHER);
     if (client == NULL)
         return;
-    struct request *r = model_request(m, client, PARCEL_PUBLISH);
+    struct request *r = model_request(m, client, RPC_PUBLISH);
     fill_publish(m, &r->publish);
     if (client->type == QUEUE_COPY)
         r->publish.fields.key_size = 0;
@@ -112,7 +112,7 @@ settle(struct model *m)
     struct model_client *client = pick_client(m, ROLE_SUBSCRIBER);
     if (client == NULL || client->type == QUEUE_COPY)
         return;
-    struct request *r = model_request(m, client, PARCEL_SETTLE);
+    struct request *r = model_request(m, client, RPC_SETTLE);
     r->settle.has_id = model_random(m, 30) != 0;
     r->settle.id = pick_message(m, client);
     r->settle.outcome = model_random(m, 4) != 0 ? OUTCOME_ACK : OUTCOME_REJECT;
@@ -130,13 +130,13 @@ subscriber_request(struct model *m)
     uint64_t what = model_random(m, 10);
     struct request *r;
     if (what < 7) {
-        r = model_request(m, client, PARCEL_CAPACITY);
+        r = model_request(m, client, RPC_CAPACITY);
         r->capacity = (uint32_t)model_random(m, 8);
     } else if (what < 9) {
-        r = model_request(m, client, PARCEL_LOGOUT);
+        r = model_request(m, client, RPC_LOGOUT);
         client->is_done = true;
     } else {
-        r = model_request(m, client, PARCEL_REFUSED);
+        r = model_request(m, client, RPC_REFUSED);
         r->code = FAILURE_JSON;
         r->ends = true;
         client->is_done = true;
@@ -158,7 +158,7 @@ admin_request(struct model *m)
         ADMIN_DELDLQMSG,  ADMIN_ADDMSG,    ADMIN_GETMSG,    ADMIN_GETMSGS,
         ADMIN_GETDLQMSGS, ADMIN_GETDLQMSG, ADMIN_GETCFG,    ADMIN_GETLIVESTATS,
         ADMIN_GETSTATS,   ADMIN_GETUSAGE,  ADMIN_SETCFG};
-    struct request *r = model_request(m, client, PARCEL_ADMIN);
+    struct request *r = model_request(m, client, RPC_ADMIN);
     struct admin_fields *fields = r->admin;
     fields->command = commands[model_random(m, sizeof commands / sizeof commands[0])];
     fields->has_id = true;
@@ -183,7 +183,8 @@ admin_request(struct model *m)
     if (!is_operator)
         world_send(&m->world, r);
     else
-        ck_assert_int_eq(broker_ask(m->world.b, slice_from_text("demo"), r), ST_OK);
+        ck_assert_int_eq(broker_admin_request(m->world.b, slice_from_text("demo"), r),
+                         ST_OK);
 }
 
 /* A connection ends; some of its frames got to the socket. */
@@ -193,11 +194,11 @@ drop(struct model *m)
     struct model_client *client = &m->clients[model_random(m, MODEL_CLIENTS)];
     if (client->conn == 0)
         return;
-    struct signal *signal = world_signal(PARCEL_CLOSED, client->conn);
+    struct signal *signal = world_signal(RPC_CLOSED, client->conn);
     uint64_t frames = m->world.conns[client->conn % WORLD_CONNS].frames;
     signal->frames_sent = model_random(m, frames + 1);
     memset(client, 0, sizeof *client);
-    broker_handle(m->world.b, &signal->parcel);
+    broker_handle(m->world.b, &signal->rpc);
 }
 
 static void
@@ -206,10 +207,10 @@ progress(struct model *m)
     struct model_client *client = pick_client(m, ROLE_SUBSCRIBER);
     if (client == NULL)
         return;
-    struct signal *signal = world_signal(PARCEL_PROGRESS, client->conn);
+    struct signal *signal = world_signal(RPC_PROGRESS, client->conn);
     signal->frames_sent = m->world.conns[client->conn % WORLD_CONNS].frames;
     signal->bytes_sent = m->world.conns[client->conn % WORLD_CONNS].bytes;
-    broker_handle(m->world.b, &signal->parcel);
+    broker_handle(m->world.b, &signal->rpc);
 }
 
 static void
@@ -273,7 +274,7 @@ static void
 hold(struct model *m)
 {
     m->is_held = !m->is_held && model_random(m, 4) == 0;
-    broker_hold(m->world.b, m->is_held);
+    broker_pause_output(m->world.b, m->is_held);
 }
 
 void

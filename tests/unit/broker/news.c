@@ -57,16 +57,17 @@ unsigned
 news_publish(struct news *n, const char *kind, const char *path, size_t body_bytes)
 {
     static uint8_t zeros[1 << 20];
-    struct call *call = call_new(CALL_SEND, 1, slice_from_text("news"), 1);
+    struct api_request *api_request =
+        api_request_new(API_SEND, 1, slice_from_text("news"), 1);
     struct publish_parts parts = {
         .body = slice_of(zeros, body_bytes),
         .key = slice_from_text("story"),
         .labels = {slice_from_text(kind), slice_from_text(path)},
     };
-    call->send[0].publish.fields.type = BODY_TEXT;
-    ck_assert(publish_set_parts(&call->send[0].publish, &parts));
-    broker_handle(n->w.b, &call->parcel);
-    return call->results[0].code; /* it waits among the effects */
+    api_request->send[0].publish.fields.type = BODY_TEXT;
+    ck_assert(publish_set_parts(&api_request->send[0].publish, &parts));
+    broker_handle(n->w.b, &api_request->rpc);
+    return api_request->results[0].code; /* it waits among the effects */
 }
 
 void
@@ -80,7 +81,7 @@ news_publish_many(struct news *n, int count)
 }
 
 static void
-answer_reads(struct news *n)
+reply_reads(struct news *n)
 {
     struct archive_read read;
     while (broker_take_archive_read(n->w.b, &read)) {
@@ -100,9 +101,9 @@ news_pass(struct news *n, int turns)
 {
     for (; turns > 0; turns--) {
         world_tick(&n->w, 100);
-        answer_reads(n);
+        reply_reads(n);
         world_commit(&n->w);
-        answer_reads(n);
+        reply_reads(n);
     }
     world_drain(&n->w);
     ck_assert_pstr_eq(world_check(&n->w), NULL);
@@ -116,7 +117,7 @@ news_consume(struct news *n)
     text[1] = '\0';
     for (;;) {
         news_pass(n, 8);
-        struct call_handle handle = receive(&n->w);
+        struct api_receipt_handle handle = receive(&n->w);
         if (handle.lease == 0)
             return text + 1;
         const struct message *m = queue_message(world_queue(&n->w), &handle.id);
@@ -129,30 +130,30 @@ news_consume(struct news *n)
 }
 
 unsigned
-news_start(struct news *n, struct run_spec spec)
+news_start(struct news *n, struct task_spec spec)
 {
-    unsigned code = broker_start_run(n->w.b, world_queue(&n->w), &spec);
+    unsigned code = broker_start_task(n->w.b, world_queue(&n->w), &spec);
     world_commit(&n->w);
     return code;
 }
 
 /* The follower goes on with what was loaded. */
 size_t
-news_check_image(struct news *n)
+news_check_snapshot(struct news *n)
 {
-    struct image_loader *loader = image_loader_new();
-    struct blob *piece;
+    struct snapshot_loader *loader = snapshot_loader_new();
+    struct blob *chunk;
     size_t size = 0;
     world_commit(&n->w);
-    struct image *image = image_begin(n->w.state);
-    image_step(image, UINT32_MAX);
-    for (; (piece = image_next(image)) != NULL; blob_put(piece)) {
-        size += piece->size;
-        ck_assert_int_eq(image_loader_feed(loader, blob_slice(piece)), ST_OK);
+    struct snapshot *snapshot = snapshot_begin(n->w.state);
+    snapshot_step(snapshot, UINT32_MAX);
+    for (; (chunk = snapshot_next(snapshot)) != NULL; blob_put(chunk)) {
+        size += chunk->size;
+        ck_assert_int_eq(snapshot_loader_feed(loader, blob_slice(chunk)), ST_OK);
     }
-    image_end(image);
+    snapshot_end(snapshot);
     state_free(n->w.other);
-    ck_assert_int_eq(image_loader_finish(loader, &n->w.other), ST_OK);
+    ck_assert_int_eq(snapshot_loader_finish(loader, &n->w.other), ST_OK);
     ck_assert_uint_eq(n->w.other->shared_bytes, n->w.state->shared_bytes);
     ck_assert_pstr_eq(world_check(&n->w), NULL);
     return size;

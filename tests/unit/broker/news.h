@@ -33,8 +33,8 @@ void news_pass(struct news *n, int turns);
 /* Takes and deletes what comes from "demo" until nothing does: "1 2 r1", with the sequence
  * numbers, and r for replayed ones. Static. */
 const char *news_consume(struct news *n);
-unsigned news_start(struct news *n, struct run_spec spec);
+unsigned news_start(struct news *n, struct task_spec spec);
 /* The state is the same behind an image; gives its size. */
-size_t news_check_image(struct news *n);
+size_t news_check_snapshot(struct news *n);
 
 #endif

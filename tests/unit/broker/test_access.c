@@ -42,24 +42,24 @@ START_TEST(a_key_is_found_by_its_whole_id)
 END_TEST
 
 static uint8_t
-rights_on(const char *rules, const char *queue)
+permissions_on(const char *rules, const char *queue)
 {
     struct access_key key = {0};
     const char *error = NULL;
     ck_assert_int_eq(access_rules_parse(slice_from_text(rules), &key, &error), ST_OK);
-    return access_rights(&key, slice_from_text(queue));
+    return access_permissions(&key, slice_from_text(queue));
 }
 
-START_TEST(a_queue_has_the_rights_of_all_rules_that_fit)
+START_TEST(a_queue_has_the_permissions_of_all_rules_that_fit)
 {
     static const char rules[] = "orders*:publish,consume *:inspect orders:manage";
-    ck_assert_uint_eq(rights_on(rules, "orders"),
+    ck_assert_uint_eq(permissions_on(rules, "orders"),
                       ACCESS_PUBLISH | ACCESS_CONSUME | ACCESS_INSPECT | ACCESS_MANAGE);
-    ck_assert_uint_eq(rights_on(rules, "orders-2"),
+    ck_assert_uint_eq(permissions_on(rules, "orders-2"),
                       ACCESS_PUBLISH | ACCESS_CONSUME | ACCESS_INSPECT);
-    ck_assert_uint_eq(rights_on(rules, "order"), ACCESS_INSPECT);
-    ck_assert_uint_eq(rights_on("orders:admin", "orders-2"), 0);
-    ck_assert_uint_eq(rights_on("orders:admin", "Orders"), 0);
+    ck_assert_uint_eq(permissions_on(rules, "order"), ACCESS_INSPECT);
+    ck_assert_uint_eq(permissions_on("orders:admin", "orders-2"), 0);
+    ck_assert_uint_eq(permissions_on("orders:admin", "Orders"), 0);
 }
 END_TEST
 
@@ -168,7 +168,7 @@ START_TEST(a_key_is_made_changed_and_deleted_on_every_node)
     const struct access_key *key = access_key_find(set, slice_from_text("b"));
     ck_assert(slice_equal(slice_of(key->secret[0], key->secret_size[0]),
                           slice_from_text("three")));
-    ck_assert_uint_eq(access_rights(key, slice_from_text("x")), ACCESS_INSPECT);
+    ck_assert_uint_eq(access_permissions(key, slice_from_text("x")), ACCESS_INSPECT);
     access_keys_put(set);
     ck_assert_int_eq(broker_delete_access(w.b, slice_from_text("a"), &batch), ST_OK);
     ck_assert_int_eq(broker_delete_access(w.b, slice_from_text("a"), &batch),
@@ -200,7 +200,7 @@ suite_access(void)
     Suite *suite = suite_create("access");
     TCase *tcase = tcase_create("access");
     tcase_add_test(tcase, a_key_is_found_by_its_whole_id);
-    tcase_add_test(tcase, a_queue_has_the_rights_of_all_rules_that_fit);
+    tcase_add_test(tcase, a_queue_has_the_permissions_of_all_rules_that_fit);
     tcase_add_test(tcase, rules_are_written_as_they_were_read);
     tcase_add_test(tcase, a_wrong_rule_is_told_and_changes_nothing);
     tcase_add_test(tcase, names_and_rules_have_their_limits);

@@ -7,16 +7,17 @@
 
 START_TEST(a_call_names_its_queue_and_who_gets_the_reply)
 {
-    struct call *call = call_new(CALL_RECEIVE, 42, slice_from_text("orders"), 10);
-    ck_assert_ptr_nonnull(call);
-    ck_assert_int_eq(call->parcel.kind, PARCEL_CALL);
-    ck_assert_uint_eq(call->parcel.conn, 42);
-    ck_assert_int_eq(call->verb, CALL_RECEIVE);
-    ck_assert_uint_eq(call->entries, 10);
-    ck_assert(slice_equal(slice_of(call->queue, call->queue_size),
+    struct api_request *api_request =
+        api_request_new(API_RECEIVE, 42, slice_from_text("orders"), 10);
+    ck_assert_ptr_nonnull(api_request);
+    ck_assert_int_eq(api_request->rpc.kind, RPC_API_REQUEST);
+    ck_assert_uint_eq(api_request->rpc.conn, 42);
+    ck_assert_int_eq(api_request->operation, API_RECEIVE);
+    ck_assert_uint_eq(api_request->entries, 10);
+    ck_assert(slice_equal(slice_of(api_request->queue, api_request->queue_size),
                           slice_from_text("orders")));
-    ck_assert_ptr_null(call->send);
-    parcel_free(&call->parcel);
+    ck_assert_ptr_null(api_request->send);
+    rpc_free(&api_request->rpc);
 }
 END_TEST
 
@@ -24,7 +25,7 @@ START_TEST(a_call_without_memory_is_null_and_leaks_nothing)
 {
     for (uint64_t nth = 1; nth <= 2; nth++) {
         mem_fail_at(nth);
-        ck_assert_ptr_null(call_new(CALL_SEND, 1, slice_of("q", 1), CALL_ENTRIES));
+        ck_assert_ptr_null(api_request_new(API_SEND, 1, slice_of("q", 1), API_ENTRIES));
         mem_fail_at(0);
     }
 }
@@ -33,18 +34,18 @@ END_TEST
 START_TEST(a_call_gives_back_all_that_was_asked_and_answered)
 {
     struct blob *body = blob_copy(slice_from_text("hello"));
-    struct call *call = call_new(CALL_SEND, 1, slice_of("q", 1), 2);
-    ck_assert_ptr_nonnull(call);
-    call->send[0].publish.body = blob_get(body);
-    call->send[1].publish.body = blob_get(body);
-    call->messages = mem_calloc(3, sizeof *call->messages);
-    call->message_count = 3;
-    call->messages[2].body = blob_get(body); /* a door took the others */
-    call->info = mem_calloc(1, sizeof *call->info);
-    call->runs = mem_calloc(1, sizeof *call->runs);
-    bytes_put_text(&call->names, "\1q");
+    struct api_request *api_request = api_request_new(API_SEND, 1, slice_of("q", 1), 2);
+    ck_assert_ptr_nonnull(api_request);
+    api_request->send[0].publish.body = blob_get(body);
+    api_request->send[1].publish.body = blob_get(body);
+    api_request->messages = mem_calloc(3, sizeof *api_request->messages);
+    api_request->message_count = 3;
+    api_request->messages[2].body = blob_get(body); /* a door took the others */
+    api_request->info = mem_calloc(1, sizeof *api_request->info);
+    api_request->tasks = mem_calloc(1, sizeof *api_request->tasks);
+    bytes_put_text(&api_request->names, "\1q");
     ck_assert_uint_eq(atomic_load(&body->refs), 4);
-    parcel_free(&call->parcel);
+    rpc_free(&api_request->rpc);
     ck_assert_uint_eq(atomic_load(&body->refs), 1);
     blob_put(body);
 }

@@ -14,7 +14,7 @@
 
 #include <string.h>
 
-#define FLOOD (EVENTS_ROOM_BYTES / 200) /* more events than there is room for */
+#define FLOOD (EVENTS_CAPACITY_BYTES / 200) /* more events than there is room for */
 
 static const struct viewer OPERATOR = {.is_operator = true};
 
@@ -67,30 +67,30 @@ audit(struct world *w, const struct viewer *viewer)
 static const char *
 notices(struct world *w)
 {
-    return page(w, (struct event_query){.list = EVENTS_NOTICES}, &OPERATOR);
+    return page(w, (struct event_query){.list = EVENTS_NOTIFICATIONS}, &OPERATOR);
 }
 
 static void
-expect(const char *text, int times, const char *part)
+expect(const char *text, int times, const char *lq)
 {
     int found = 0;
-    for (const char *at = text; (at = strstr(at, part)) != NULL; at++)
+    for (const char *at = text; (at = strstr(at, lq)) != NULL; at++)
         found++;
-    ck_assert_msg(found == times, "%d times %s in %.1800s", found, part, text);
+    ck_assert_msg(found == times, "%d times %s in %.1800s", found, lq, text);
 }
 
 /* The next leader has its state from an image. */
 static void
 fail_over(struct world *w)
 {
-    struct image_loader *loader = image_loader_new();
-    struct image *image = image_begin(w->other);
-    image_step(image, UINT32_MAX);
-    for (struct blob *piece; (piece = image_next(image)) != NULL; blob_put(piece))
-        ck_assert_int_eq(image_loader_feed(loader, blob_slice(piece)), ST_OK);
-    image_end(image);
+    struct snapshot_loader *loader = snapshot_loader_new();
+    struct snapshot *snapshot = snapshot_begin(w->other);
+    snapshot_step(snapshot, UINT32_MAX);
+    for (struct blob *chunk; (chunk = snapshot_next(snapshot)) != NULL; blob_put(chunk))
+        ck_assert_int_eq(snapshot_loader_feed(loader, blob_slice(chunk)), ST_OK);
+    snapshot_end(snapshot);
     state_free(w->other);
-    ck_assert_int_eq(image_loader_finish(loader, &w->other), ST_OK);
+    ck_assert_int_eq(snapshot_loader_finish(loader, &w->other), ST_OK);
     world_fail_over(w);
 }
 
@@ -112,9 +112,10 @@ static void
 publish(struct world *w)
 {
     const char *to = named(w, "news") != NULL ? "news" : "demo";
-    struct call *call = call_new(CALL_SEND, 1, slice_from_text(to), 1);
-    fill_send(&call->send[0], "a body");
-    parcel_free(&ask(w, call)->parcel);
+    struct api_request *api_request =
+        api_request_new(API_SEND, 1, slice_from_text(to), 1);
+    fill_send(&api_request->send[0], "a body");
+    rpc_free(&ask(w, api_request)->rpc);
 }
 
 static void
@@ -123,15 +124,15 @@ kill_one(struct world *w)
     if (world_queue(w)->settings[SETTING_MAX_DELIVERIES] != 1)
         set_setting(w, SETTING_MAX_DELIVERIES, 1);
     publish(w);
-    struct call_handle handle = receive(w);
-    ck_assert_uint_eq(settle_by(w, CALL_EXTEND, &handle, 0, 0), 0);
+    struct api_receipt_handle handle = receive(w);
+    ck_assert_uint_eq(settle_by(w, API_EXTEND, &handle, 0, 0), 0);
 }
 
 static void
-start(struct world *w, const char *name, enum run_kind kind)
+start(struct world *w, const char *name, enum task_kind kind)
 {
-    struct run_spec spec = {.kind = kind, .from_ms = WORLD_WALL_MS};
-    ck_assert_uint_eq(broker_start_run(w->b, named(w, name), &spec), 0);
+    struct task_spec spec = {.kind = kind, .from_ms = WORLD_WALL_MS};
+    ck_assert_uint_eq(broker_start_task(w->b, named(w, name), &spec), 0);
     world_commit(w);
 }
 
@@ -160,13 +161,13 @@ START_TEST(A1_a_run_ends_in_the_name_of_who_started_or_cancelled_it)
     begin_subscription(&w);
     kill_one(&w);
     act_as(&w, "ann");
-    start(&w, "demo", RUN_DRY_REPLAY);
-    start(&w, "demo", RUN_REDRIVE);
+    start(&w, "demo", TASK_DRY_REPLAY);
+    start(&w, "demo", TASK_REDRIVE);
     act_as(&w, "bob");
-    start(&w, "demo", RUN_REPLAY);
+    start(&w, "demo", TASK_REPLAY);
     act_as(&w, "cy");
-    struct uuid id = run_by_age(world_queue(&w), 0)->id;
-    ck_assert_uint_eq(broker_cancel_run(w.b, world_queue(&w), &id), 0);
+    struct uuid id = task_by_age(world_queue(&w), 0)->id;
+    ck_assert_uint_eq(broker_cancel_task(w.b, world_queue(&w), &id), 0);
     world_commit(&w);
     fail_over(&w);
     pass(&w, 1);
@@ -186,8 +187,8 @@ START_TEST(A1_a_run_has_an_end_also_when_its_subscription_is_deleted)
     struct world w;
     uint64_t batch;
     begin_subscription(&w);
-    start(&w, "demo", RUN_REPLAY);
-    start(&w, "demo.dlq", RUN_MOVE);
+    start(&w, "demo", TASK_REPLAY);
+    start(&w, "demo.dlq", TASK_MOVE);
     ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("demo"), &batch), ST_OK);
     expect(audit(&w, &OPERATOR), 2, "'task.end','name':'demo'");
     calls_end(&w);
@@ -198,10 +199,10 @@ START_TEST(A1_all_steps_of_a_purge_are_its_callers_and_expiry_is_nobodys)
 {
     struct world w;
     calls_begin(&w);
-    send_many(&w, LIMIT_SWEEP_MESSAGES + CALL_ENTRIES);
-    struct call *call = call_about(CALL_PURGE, 1, 0);
-    actor_set(&call->actor, ACTOR_KEY, VIA_SQS, slice_from_text("a\nn"));
-    broker_handle(w.b, &call->parcel);
+    send_many(&w, LIMIT_BULK_MESSAGES + API_ENTRIES);
+    struct api_request *api_request = call_about(API_PURGE, 1, 0);
+    actor_set(&api_request->actor, ACTOR_KEY, VIA_SQS, slice_from_text("a\nn"));
+    broker_handle(w.b, &api_request->rpc);
     pass(&w, 1);
     set_setting(&w, SETTING_RETENTION_SECS, 60);
     send_text(&w, "old", 0);
@@ -301,7 +302,7 @@ START_TEST(L4_who_has_only_the_topic_sees_runs_and_not_who)
     act_as(&w, "vendor");
     kill_one(&w);
     act_as(&w, "vendor");
-    start(&w, _i == 0 ? "demo" : "demo.dlq", _i == 0 ? RUN_REDRIVE : RUN_MOVE);
+    start(&w, _i == 0 ? "demo" : "demo.dlq", _i == 0 ? TASK_REDRIVE : TASK_MOVE);
     pass(&w, 1);
     struct viewer login = {.queue = named(&w, "news")->number};
     for (int i = 0; i < 2; i++) {
@@ -351,7 +352,7 @@ START_TEST(N1_a_shed_archive_and_what_a_subscription_missed_by_it_are_told)
     publish(&w);
     pass(&w, 3600000); /* another segment */
     publish(&w);
-    ck_assert_uint_gt(broker_shed_archives(w.b, UINT64_MAX), 0);
+    ck_assert_uint_gt(broker_trim_archives(w.b, UINT64_MAX), 0);
     ck_assert_uint_eq(broker_set_paused(w.b, world_queue(&w), false), 0);
     pass(&w, 1);
     pass(&w, 1);
@@ -368,9 +369,10 @@ END_TEST
 static unsigned
 listen_after(struct world *w, uint64_t conn, uint64_t after, bool wants_pushes)
 {
-    struct request *r = world_request(PARCEL_ADMIN, conn);
-    r->admin->command = ADMIN_NOTICES;
-    r->admin->events = (struct event_query){EVENTS_NOTICES, .count = 1, .after = after};
+    struct request *r = world_request(RPC_ADMIN, conn);
+    r->admin->command = ADMIN_NOTIFICATIONS;
+    r->admin->events =
+        (struct event_query){EVENTS_NOTIFICATIONS, .count = 1, .after = after};
     r->admin->has_subscribe = true;
     r->admin->flag = wants_pushes;
     world_send(w, r);
@@ -384,7 +386,7 @@ listen_after(struct world *w, uint64_t conn, uint64_t after, bool wants_pushes)
 static size_t
 pushes(struct world *w, const char *name)
 {
-    start(w, name, RUN_REDRIVE);
+    start(w, name, TASK_REDRIVE);
     world_drain(w);
     world_tick(w, 1);
     ck_assert_uint_eq(world_drain(w), 0);
@@ -410,7 +412,7 @@ START_TEST(N1_pushes_go_to_who_has_asked_and_has_caught_up)
                           conn > EVENTS_QUEUE_LISTENERS ? FAILURE_LISTENERS : 0);
     }
     ck_assert_uint_eq(listen_after(&w, 1, UINT64_MAX, false), 0);
-    broker_handle(w.b, &world_signal(PARCEL_CLOSED, 2)->parcel);
+    broker_handle(w.b, &world_signal(RPC_CLOSED, 2)->rpc);
     ck_assert_uint_eq(pushes(&w, "demo"), EVENTS_QUEUE_LISTENERS - 2);
     calls_end(&w);
 }

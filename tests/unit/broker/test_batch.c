@@ -30,7 +30,7 @@ teardown(void)
 static void
 publish(size_t size, uint8_t durability)
 {
-    struct request *r = world_request(PARCEL_PUBLISH, 1);
+    struct request *r = world_request(RPC_PUBLISH, 1);
     r->publish.body = blob_new(size);
     memset(r->publish.body->data, 'x', size);
     r->publish.fields = message_fields_default();
@@ -134,7 +134,7 @@ START_TEST(a_stop_goes_back_to_the_last_committed_index)
     publish(10, 1);
     world_commit(&w);
     uint64_t committed = w.state->applied;
-    uint64_t stamp_ms = w.state->stamp_ms;
+    uint64_t timestamp_ms = w.state->timestamp_ms;
     world_tick(&w, 50);
     publish(10, 1);
     bool is_sync;
@@ -145,7 +145,7 @@ START_TEST(a_stop_goes_back_to_the_last_committed_index)
     publish(10, 1); /* still open */
     world_stop(&w);
     ck_assert_uint_eq(w.state->applied, committed);
-    ck_assert_uint_eq(w.state->stamp_ms, stamp_ms);
+    ck_assert_uint_eq(w.state->timestamp_ms, timestamp_ms);
     ck_assert_uint_eq(state_digest(w.state), state_digest(w.other));
     ck_assert_uint_eq(world_drain(&w), 0);
     ck_assert(!broker_is_leading(w.b));
@@ -254,19 +254,19 @@ subscribe(void)
 static struct uuid
 receive(uint8_t durability)
 {
-    struct mail_chain chain = {0};
+    struct mail_list chain = {0};
     struct uuid id = {0};
-    struct parcel *p;
+    struct rpc_msg *p;
     bool is_there = false;
     publish(10, durability);
     world_commit(&w);
-    broker_take_parcels(w.b, &chain);
-    while ((p = world_parcel(&w, &chain)) != NULL) {
-        if (p->kind == PARCEL_DELIVERY) {
+    broker_take_rpcs(w.b, &chain);
+    while ((p = world_rpc(&w, &chain)) != NULL) {
+        if (p->kind == RPC_DELIVERY) {
             id = ((const struct delivery *)p)->id;
             is_there = true;
         }
-        parcel_free(p);
+        rpc_free(p);
     }
     ck_assert(is_there);
     return id;
@@ -275,7 +275,7 @@ receive(uint8_t durability)
 static void
 ack(struct uuid id)
 {
-    struct request *r = world_request(PARCEL_SETTLE, 2);
+    struct request *r = world_request(RPC_SETTLE, 2);
     r->settle.has_id = true;
     r->settle.id = id;
     r->settle.outcome = OUTCOME_ACK;

@@ -32,7 +32,7 @@ static void
 publish(unsigned times, uint32_t delay_secs)
 {
     for (unsigned i = 0; i < times; i++) {
-        struct request *r = world_request(PARCEL_PUBLISH, 1);
+        struct request *r = world_request(RPC_PUBLISH, 1);
         r->publish.body = world_body("x", NULL);
         r->publish.fields = message_fields_default();
         r->publish.fields.delay_secs = delay_secs;
@@ -66,12 +66,12 @@ START_TEST(a_turn_assigns_its_share_and_the_next_goes_on)
     for (uint64_t i = 0; i < 10; i++)
         subscribe(100 + i, 1024);
     uint64_t held = live(5);
-    ck_assert_uint_ge(held, TURN_ASSIGNS);
-    ck_assert_uint_le(held, TURN_ASSIGNS + 20);
+    ck_assert_uint_ge(held, TICK_ASSIGNS_MAX);
+    ck_assert_uint_le(held, TICK_ASSIGNS_MAX + 20);
     ck_assert_uint_eq(broker_deadline(w.b), w.now_ms); /* there is more to do */
     ck_assert_ptr_null(world_check(&w));
     world_tick(&w, 1);
-    ck_assert_uint_eq(live(5), held + TURN_ASSIGNS);
+    ck_assert_uint_eq(live(5), held + TICK_ASSIGNS_MAX);
     world_tick(&w, 1);
     ck_assert_uint_eq(live(5), 10240);
     ck_assert_uint_gt(broker_deadline(w.b), w.now_ms);
@@ -87,7 +87,7 @@ START_TEST(delays_that_end_together_are_counted_in_shares)
     ck_assert_uint_eq(live(7), 10500);
     world_tick(&w, 5000);
     uint64_t delayed = live(7);
-    ck_assert_uint_ge(delayed, 10500 - TURN_RIPE);
+    ck_assert_uint_ge(delayed, 10500 - TICK_DUE_MAX);
     ck_assert_ptr_null(world_check(&w));
     for (int turns = 0; live(7) > 500; turns++) {
         ck_assert_int_lt(turns, 5);
@@ -109,7 +109,7 @@ START_TEST(messages_leave_while_their_delays_are_still_counted)
     world_tick(&w, 5000);
     ck_assert_uint_eq(live(5), 1024);
     ck_assert_ptr_null(world_check(&w));
-    broker_handle(w.b, &world_signal(PARCEL_CLOSED, 100)->parcel); /* saved */
+    broker_handle(w.b, &world_signal(RPC_CLOSED, 100)->rpc); /* saved */
     ck_assert_ptr_null(world_check(&w));
     world_stop(&w); /* in the middle of it */
     world_lead(&w);
@@ -130,7 +130,7 @@ START_TEST(sessions_whose_time_is_up_end_in_shares)
     ck_assert_uint_eq(live(5), 10240);
     world_tick(&w, 1);
     for (uint64_t i = 0; i < 10; i++)
-        broker_handle(w.b, &world_signal(PARCEL_CLOSED, 100 + i)->parcel);
+        broker_handle(w.b, &world_signal(RPC_CLOSED, 100 + i)->rpc);
     ck_assert_uint_eq(live(3), 10);
     world_tick(&w, 10000);
     ck_assert_uint_eq(live(3), 6);
@@ -155,10 +155,11 @@ START_TEST(a_session_whose_time_is_up_cannot_be_resumed_before_it_ends)
     world_drain(&w);
     unsigned count = 0;
     const struct queue *q = world_queue(&w);
-    for (struct tree_node *n = tree_first(&q->line); n != NULL; n = tree_next(n))
-        ids[count++] = CONTAINER_OF(n, struct session, in_line)->id;
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
+         n = tree_next(n))
+        ids[count++] = CONTAINER_OF(n, struct session, in_session_order)->id;
     for (uint64_t i = 0; i < 10; i++)
-        broker_handle(w.b, &world_signal(PARCEL_CLOSED, 100 + i)->parcel);
+        broker_handle(w.b, &world_signal(RPC_CLOSED, 100 + i)->rpc);
     world_tick(&w, 10000);
     ck_assert_uint_gt(live(3), 0); /* the last one is not ended yet */
     struct request *r = world_login(&w, 7, ROLE_SUBSCRIBER);
@@ -166,12 +167,12 @@ START_TEST(a_session_whose_time_is_up_cannot_be_resumed_before_it_ends)
     r->login->session = ids[9];
     world_log_in(&w, r, true);
     world_commit(&w);
-    struct mail_chain chain = {NULL, NULL};
-    struct parcel *parcel;
-    while ((parcel = world_parcel(&w, &chain)) != &r->parcel)
-        parcel_free(parcel);
+    struct mail_list chain = {NULL, NULL};
+    struct rpc_msg *rpc;
+    while ((rpc = world_rpc(&w, &chain)) != &r->rpc)
+        rpc_free(rpc);
     ck_assert_uint_eq(r->reply.code, FAILURE_SESSION);
-    parcel_free(parcel);
+    rpc_free(rpc);
     world_drain(&w);
 }
 END_TEST
@@ -181,16 +182,16 @@ START_TEST(a_page_is_as_long_as_it_may_be)
     publish(2000, 0);
     world_log_in(&w, world_login(&w, 2, ROLE_ADMIN), true);
     world_drain(&w);
-    struct request *r = world_request(PARCEL_ADMIN, 2);
+    struct request *r = world_request(RPC_ADMIN, 2);
     r->admin->command = ADMIN_GETMSGS;
     r->admin->is_open = true;
     r->admin->count = UINT32_MAX; /* the parser lets 1600 through */
     world_send(&w, r);
     world_commit(&w);
-    struct mail_chain chain = {NULL, NULL};
-    ck_assert_ptr_eq(world_parcel(&w, &chain), &r->parcel);
+    struct mail_list chain = {NULL, NULL};
+    ck_assert_ptr_eq(world_rpc(&w, &chain), &r->rpc);
     ck_assert_uint_eq(r->reply.row_count, LIMIT_LIST_COUNT);
-    parcel_free(&r->parcel);
+    rpc_free(&r->rpc);
 }
 END_TEST
 
@@ -203,7 +204,7 @@ START_TEST(start_values_beyond_the_range_break_nothing)
     ck_assert_uint_eq(live(2), 0);
     subscribe(101, 1024);
     ck_assert_uint_eq(live(2), 1);
-    struct request *r = world_request(PARCEL_PUBLISH, 1);
+    struct request *r = world_request(RPC_PUBLISH, 1);
     r->publish.body = blob_new(LIMIT_ENTRY_BYTES);
     memset(r->publish.body->data, 'x', LIMIT_ENTRY_BYTES);
     r->publish.fields.durability = 1;
@@ -237,9 +238,9 @@ START_TEST(a_restored_state_with_extreme_values_is_rejected)
     world_tick(&w, 400000);
     world_commit(&w);
     struct queue *q = state_queue(w.other, world_queue(&w)->number);
-    expect_out_of_range(&w.other->stamp_ms, RECORD_TIME_LIMIT - 1,
+    expect_out_of_range(&w.other->timestamp_ms, RECORD_TIME_LIMIT - 1,
                         "the cluster time is");
-    expect_out_of_range(&w.other->stamp_ms, WORLD_WALL_MS, "row is later");
+    expect_out_of_range(&w.other->timestamp_ms, WORLD_WALL_MS, "row is later");
     expect_out_of_range(&q->next_order, RECORD_NUMBER_LIMIT, "next message order");
     expect_out_of_range(&q->next_session, RECORD_NUMBER_LIMIT, "next session id");
     expect_out_of_range(&q->settings[SETTING_STATS_FREQUENCY_SECS], UINT64_C(1) << 61,
@@ -257,39 +258,39 @@ log_in_copy(uint64_t conn, enum login_role role)
 
 START_TEST(a_copy_subscriber_that_is_far_behind_is_closed)
 {
-    struct mail_chain chain = {NULL, NULL};
-    struct parcel *parcel;
+    struct mail_list chain = {NULL, NULL};
+    struct rpc_msg *rpc;
     unsigned deliveries[2] = {0, 0};
     unsigned closes[2] = {0, 0};
-    uint64_t *most = &world_queue(&w)->settings[SETTING_MAX_WRITE_QUEUE_BYTES];
-    uint64_t before = *most;
-    *most = 100;
+    uint64_t *max = &world_queue(&w)->settings[SETTING_MAX_WRITE_QUEUE_BYTES];
+    uint64_t before = *max;
+    *max = 100;
     log_in_copy(10, ROLE_SUBSCRIBER);
     log_in_copy(11, ROLE_SUBSCRIBER);
     log_in_copy(12, ROLE_PUBLISHER);
     for (unsigned i = 1; i <= 20; i++) { /* each counts as 129 bytes */
-        struct request *r = world_request(PARCEL_PUBLISH, 12);
+        struct request *r = world_request(RPC_PUBLISH, 12);
         r->publish.body = world_body("x", NULL);
         r->publish.fields = message_fields_default();
         world_send(&w, r);
-        struct signal *progress = world_signal(PARCEL_PROGRESS, 10);
+        struct signal *progress = world_signal(RPC_PROGRESS, 10);
         progress->frames_sent = i;
         progress->bytes_sent = (uint64_t)i * 129;
-        broker_handle(w.b, &progress->parcel);
+        broker_handle(w.b, &progress->rpc);
     }
     world_commit(&w);
-    while ((parcel = world_parcel(&w, &chain)) != NULL) {
-        if (parcel->conn == 10 || parcel->conn == 11) {
-            deliveries[parcel->conn - 10] += parcel->kind == PARCEL_DELIVERY;
-            closes[parcel->conn - 10] += parcel->kind == PARCEL_CLOSE;
+    while ((rpc = world_rpc(&w, &chain)) != NULL) {
+        if (rpc->conn == 10 || rpc->conn == 11) {
+            deliveries[rpc->conn - 10] += rpc->kind == RPC_DELIVERY;
+            closes[rpc->conn - 10] += rpc->kind == RPC_CLOSE;
         }
-        parcel_free(parcel);
+        rpc_free(rpc);
     }
     ck_assert_uint_eq(deliveries[0], 20);
     ck_assert_uint_eq(closes[0], 0);
     ck_assert_uint_eq(deliveries[1], 13); /* more than 1600 bytes */
     ck_assert_uint_eq(closes[1], 1);
-    *most = before;
+    *max = before;
 }
 END_TEST
 

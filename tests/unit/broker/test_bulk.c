@@ -11,7 +11,7 @@
 
 #include <string.h>
 
-#define MESSAGES (2 * LIMIT_SWEEP_MESSAGES + 500)
+#define MESSAGES (2 * LIMIT_BULK_MESSAGES + 500)
 
 static struct world w;
 
@@ -42,11 +42,11 @@ fill(void)
         struct record bury = {.type = RECORD_MOVE_TO_DLQ, .queue = q->number};
         publish.publish = (struct record_publish){
             .id = id_of(i), .order = q->next_order, .fields = message_fields_default()};
-        publish.publish.fields.received_ms = w.state->stamp_ms;
+        publish.publish.fields.received_ms = w.state->timestamp_ms;
         record_publish_set_body(&publish.publish, slice_of(NULL, 0),
                                 slice_from_text("x"));
         bury.message.id = publish.publish.id;
-        entry_begin(&entry, w.state->stamp_ms);
+        entry_begin(&entry, w.state->timestamp_ms);
         entry_add(&entry, &publish);
         entry_add(&entry, &bury);
         apply(&entry);
@@ -86,7 +86,7 @@ run(const struct bulk *bulk, bool is_dry)
 }
 
 static void
-go_on(struct bulk *bulk, const struct bulk_result *result)
+advance(struct bulk *bulk, const struct bulk_result *result)
 {
     bulk->has_after = bulk->has_last = true;
     bulk->after = result->seen;
@@ -95,15 +95,15 @@ go_on(struct bulk *bulk, const struct bulk_result *result)
 
 START_TEST(a_record_is_about_so_many_and_the_next_one_goes_on)
 {
-    struct bulk bulk = {.is_redrive = true, .places = SWEEP_DEAD};
+    struct bulk bulk = {.is_redrive = true, .states = BULK_STATE_DEAD};
     struct queue *q = world_queue(&w);
     uint64_t first = q->next_order;
-    static const uint32_t counts[] = {LIMIT_SWEEP_MESSAGES, LIMIT_SWEEP_MESSAGES, 500};
+    static const uint32_t counts[] = {LIMIT_BULK_MESSAGES, LIMIT_BULK_MESSAGES, 500};
     for (int i = 0; i < 3; i++) {
         struct bulk_result result = run(&bulk, false);
         ck_assert_uint_eq(result.count, counts[i]);
         ck_assert(result.has_more == (i < 2));
-        go_on(&bulk, &result);
+        advance(&bulk, &result);
         world_commit(&w);
         ck_assert_ptr_null(world_check(&w)); /* the follower has the same */
     }
@@ -118,10 +118,10 @@ END_TEST
 
 START_TEST(the_record_is_small_and_whole)
 {
-    struct bulk bulk = {.is_redrive = true, .places = SWEEP_DEAD};
+    struct bulk bulk = {.is_redrive = true, .states = BULK_STATE_DEAD};
     bool is_sync;
     struct bulk_result result = run(&bulk, false);
-    ck_assert_uint_eq(result.count, LIMIT_SWEEP_MESSAGES);
+    ck_assert_uint_eq(result.count, LIMIT_BULK_MESSAGES);
     const struct world_entry *entry = world_take(&w, &is_sync);
     ck_assert_ptr_nonnull(entry);
     ck_assert_uint_lt(entry->blob->size, 200);
@@ -135,7 +135,7 @@ END_TEST
 
 START_TEST(a_look_decides_nothing)
 {
-    struct bulk bulk = {.is_redrive = true, .places = SWEEP_DEAD, .most = 7};
+    struct bulk bulk = {.is_redrive = true, .states = BULK_STATE_DEAD, .max = 7};
     uint64_t before = state_digest(w.state);
     struct bulk_result result = run(&bulk, true);
     ck_assert_uint_eq(result.count, 7);
@@ -148,12 +148,12 @@ END_TEST
 
 START_TEST(what_came_behind_the_end_is_left_alone)
 {
-    struct bulk bulk = {.places = SWEEP_DEAD, .most = 10};
+    struct bulk bulk = {.states = BULK_STATE_DEAD, .max = 10};
     struct bulk_result result = run(&bulk, false);
     struct uuid middle = id_of(100);
-    go_on(&bulk, &result);
+    advance(&bulk, &result);
     bulk.last = middle;
-    bulk.most = 0;
+    bulk.max = 0;
     result = run(&bulk, false);
     ck_assert_uint_eq(result.count, 91);
     ck_assert(!result.has_more);
@@ -165,14 +165,14 @@ END_TEST
 
 START_TEST(nothing_is_redriven_without_room_and_purging_goes_on)
 {
-    struct bulk bulk = {.is_redrive = true, .places = SWEEP_DEAD};
+    struct bulk bulk = {.is_redrive = true, .states = BULK_STATE_DEAD};
     struct bulk_result result;
-    broker_set_room(w.b, false);
+    broker_set_disk_space(w.b, false);
     ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"), &bulk, false, &result),
                      ST_FULL);
-    ck_assert_uint_eq(run(&bulk, true).count, LIMIT_SWEEP_MESSAGES);
+    ck_assert_uint_eq(run(&bulk, true).count, LIMIT_BULK_MESSAGES);
     bulk.is_redrive = false;
-    ck_assert_uint_eq(run(&bulk, false).count, LIMIT_SWEEP_MESSAGES);
+    ck_assert_uint_eq(run(&bulk, false).count, LIMIT_BULK_MESSAGES);
     ck_assert_int_eq(broker_bulk(w.b, slice_from_text("other"), &bulk, false, &result),
                      ST_NOTFOUND);
     world_commit(&w);
@@ -181,7 +181,7 @@ END_TEST
 
 /* A dead letter comes back and dies again. */
 static void
-die_again(uint32_t i, uint64_t stamp_ms)
+die_again(uint32_t i, uint64_t timestamp_ms)
 {
     struct queue *q = world_queue(&w);
     struct bytes entry = {0};
@@ -189,7 +189,7 @@ die_again(uint32_t i, uint64_t stamp_ms)
     struct record bury = {.type = RECORD_MOVE_TO_DLQ, .queue = q->number};
     redrive.message.id = bury.message.id = id_of(i);
     redrive.message.order = q->next_order;
-    entry_begin(&entry, stamp_ms);
+    entry_begin(&entry, timestamp_ms);
     entry_add(&entry, &redrive);
     entry_add(&entry, &bury);
     apply(&entry);
@@ -197,7 +197,7 @@ die_again(uint32_t i, uint64_t stamp_ms)
 
 START_TEST(dead_letters_expire_behind_many_that_died_later)
 {
-    const uint32_t late = LIMIT_SWEEP_MESSAGES + 100;
+    const uint32_t late = LIMIT_BULK_MESSAGES + 100;
     struct record_settings_set set = {.count = 1,
                                       .items = {{SETTING_DLQ_RETENTION_SECS, 50}}};
     uint64_t batch;
@@ -207,7 +207,7 @@ START_TEST(dead_letters_expire_behind_many_that_died_later)
     world_stop(&w);
     for (uint32_t i = 0; i < late; i++)
         die_again(i, now_ms);
-    w.stamp_at_ms = w.now_ms;
+    w.timestamp_at_ms = w.now_ms;
     world_lead(&w);
     ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("demo"), &set, &batch),
                      ST_OK);
@@ -223,8 +223,8 @@ END_TEST
 
 START_TEST(connections_of_a_role_are_closed_and_their_sessions_saved)
 {
-    struct mail_chain chain = {NULL, NULL};
-    struct parcel *parcel;
+    struct mail_list chain = {NULL, NULL};
+    struct rpc_msg *rpc;
     uint32_t closes = 0;
     struct request *login = world_login(&w, 2, ROLE_SUBSCRIBER);
     login->login->has_capacity = true;
@@ -241,14 +241,14 @@ START_TEST(connections_of_a_role_are_closed_and_their_sessions_saved)
                      ST_OK);
     ck_assert_uint_eq(
         broker_close_role(w.b, slice_from_text("demo"), ROLE_SUBSCRIBER, batch), 1);
-    ck_assert_ptr_null(world_parcel(&w, &chain)); /* not before it is committed */
+    ck_assert_ptr_null(world_rpc(&w, &chain)); /* not before it is committed */
     world_commit(&w);
-    while ((parcel = world_parcel(&w, &chain)) != NULL) {
-        closes += parcel->kind == PARCEL_CLOSE && parcel->conn == 2;
-        parcel_free(parcel);
+    while ((rpc = world_rpc(&w, &chain)) != NULL) {
+        closes += rpc->kind == RPC_CLOSE && rpc->conn == 2;
+        rpc_free(rpc);
     }
     ck_assert_uint_eq(closes, 1);
-    broker_handle(w.b, &world_signal(PARCEL_CLOSED, 2)->parcel);
+    broker_handle(w.b, &world_signal(RPC_CLOSED, 2)->rpc);
     world_commit(&w);
     ck_assert_uint_eq(broker_logged_in(q, ROLE_SUBSCRIBER), 0);
     ck_assert_uint_eq(broker_logged_in(q, ROLE_ADMIN), 1);
@@ -259,7 +259,7 @@ END_TEST
 START_TEST(a_text_chooses_the_same_dead_letters_on_a_follower)
 {
     const struct slice text = slice_from_text("timeout");
-    struct bulk bulk = {.is_redrive = _i, .places = SWEEP_DEAD, .text = &text};
+    struct bulk bulk = {.is_redrive = _i, .states = BULK_STATE_DEAD, .text = &text};
     struct bulk_result result;
     world_stop(&w);
     for (uint32_t i = 0; i < MESSAGES; i++) {
@@ -268,21 +268,22 @@ START_TEST(a_text_chooses_the_same_dead_letters_on_a_follower)
                                 .queue = world_queue(&w)->number};
         record.reason = (struct record_reason){
             id_of(i), i % 5 < 2 ? text : slice_from_text("timeout 2")};
-        entry_begin(&entry, w.state->stamp_ms);
+        entry_begin(&entry, w.state->timestamp_ms);
         entry_add(&entry, &record);
         apply(&entry);
     }
     world_lead(&w);
     do {
         result = run(&bulk, false);
-        go_on(&bulk, &result);
+        advance(&bulk, &result);
         world_commit(&w);
     } while (result.has_more);
     const struct queue *q = state_queue(w.other, world_queue(&w)->number);
     ck_assert_uint_eq(q->counts.dead, MESSAGES / 5 * 3);
     ck_assert_uint_eq(q->waiting.count, bulk.is_redrive ? MESSAGES / 5 * 2 : 0);
     for (const struct tree_node *n = tree_first(&q->dead); n != NULL; n = tree_next(n))
-        ck_assert(!trail_has_text(CONTAINER_OF(n, struct message, in_ids), &text));
+        ck_assert(
+            !msg_history_has_text(CONTAINER_OF(n, struct message, in_ids), &text));
 }
 END_TEST
 

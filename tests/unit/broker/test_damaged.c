@@ -30,11 +30,11 @@ apply_publish(int i, uint32_t delay_secs, bool is_damaged)
     ids[i].b[15] = (uint8_t)(i + 1);
     r.publish = (struct record_publish){
         .id = ids[i], .order = q->next_order, .fields = message_fields_default()};
-    r.publish.fields.received_ms = w.state->stamp_ms;
+    r.publish.fields.received_ms = w.state->timestamp_ms;
     r.publish.fields.delay_secs = delay_secs;
     r.publish.fields.durability = 2;
     record_publish_set_body(&r.publish, slice_of(NULL, 0), slice_from_text("body"));
-    entry_begin(&entry, w.state->stamp_ms);
+    entry_begin(&entry, w.state->timestamp_ms);
     entry_add(&entry, &r);
     entry.data[entry.size - 1] ^= is_damaged ? 1 : 0;
     apply(&entry);
@@ -51,7 +51,7 @@ apply_hold(int i)
     open.session.id.b[0] = 7;
     assign.message =
         (struct record_message){.id = ids[i], .session = open.session.session};
-    entry_begin(&entry, w.state->stamp_ms);
+    entry_begin(&entry, w.state->timestamp_ms);
     entry_add(&entry, &open);
     entry_add(&entry, &assign);
     apply(&entry);
@@ -60,16 +60,16 @@ apply_hold(int i)
 static struct reply *
 ask(enum admin_command command, int i, struct request **ret_request)
 {
-    static struct mail_chain chain;
-    struct request *r = world_request(PARCEL_ADMIN, 2);
+    static struct mail_list chain;
+    struct request *r = world_request(RPC_ADMIN, 2);
     r->admin->command = command;
     r->admin->has_id = true;
     r->admin->id = ids[i];
     world_send(&w, r);
     world_commit(&w);
-    struct parcel *parcel = world_parcel(&w, &chain);
-    ck_assert_ptr_nonnull(parcel);
-    *ret_request = (struct request *)(void *)parcel;
+    struct rpc_msg *rpc = world_rpc(&w, &chain);
+    ck_assert_ptr_nonnull(rpc);
+    *ret_request = (struct request *)(void *)rpc;
     return &(*ret_request)->reply;
 }
 
@@ -100,7 +100,7 @@ START_TEST(a_leader_begins_with_the_damaged_messages_in_the_dlq_on_every_node)
             struct state *s = k == 0 ? w.state : w.other;
             struct queue *q = state_queue(s, world_queue(&w)->number);
             const struct message *m = queue_message(q, &ids[i]);
-            ck_assert_int_eq(m->place, i < 3 ? PLACE_DEAD : PLACE_WAITING);
+            ck_assert_int_eq(m->state, i < 3 ? MESSAGE_DEAD : MESSAGE_WAITING);
             ck_assert_int_eq(m->dead_reason, i < 3 ? DEAD_DAMAGED : 0);
         }
     world_log_in(&w, world_login(&w, 2, ROLE_ADMIN), true);
@@ -109,10 +109,10 @@ START_TEST(a_leader_begins_with_the_damaged_messages_in_the_dlq_on_every_node)
     ck_assert_uint_eq(r->code, 0);
     ck_assert(reply->rows[0].is_damaged);
     ck_assert(slice_equal(blob_slice(reply->rows[0].body), slice_from_text("bodx")));
-    parcel_free(&r->parcel);
+    rpc_free(&r->rpc);
     ask(ADMIN_DELDLQMSG, 1, &r);
     ck_assert_uint_eq(r->code, 0);
-    parcel_free(&r->parcel);
+    rpc_free(&r->rpc);
     ck_assert_ptr_null(queue_message(world_queue(&w), &ids[1]));
     ck_assert_ptr_null(world_check(&w));
     world_fini(&w);
@@ -123,12 +123,12 @@ START_TEST(a_leader_that_falls_before_it_is_committed_leaves_it_to_the_next)
 {
     world_lead(&w);
     world_stop(&w);
-    ck_assert_int_eq(queue_message(world_queue(&w), &ids[0])->place, PLACE_WAITING);
-    ck_assert_int_eq(queue_message(world_queue(&w), &ids[1])->place, PLACE_HELD);
+    ck_assert_int_eq(queue_message(world_queue(&w), &ids[0])->state, MESSAGE_WAITING);
+    ck_assert_int_eq(queue_message(world_queue(&w), &ids[1])->state, MESSAGE_UNACKED);
     world_fail_over(&w);
     world_commit(&w);
     for (int i = 0; i < 3; i++)
-        ck_assert_int_eq(queue_message(world_queue(&w), &ids[i])->place, PLACE_DEAD);
+        ck_assert_int_eq(queue_message(world_queue(&w), &ids[i])->state, MESSAGE_DEAD);
     ck_assert_ptr_null(world_check(&w));
     world_fini(&w);
 }

@@ -75,35 +75,36 @@ set_message(struct publish_fields *publish, size_t body_bytes)
 }
 
 static void
-forward(struct parcel *parcel)
+forward(struct rpc_msg *rpc)
 {
-    parcel->origin = gateway;
-    parcel->number = ++last_number;
-    broker_handle(n.w.b, parcel);
+    rpc->origin = gateway;
+    rpc->seq = ++last_number;
+    broker_handle(n.w.b, rpc);
 }
 
-/* Sends CALL_ENTRIES messages with total_bytes in all, and returns the request's code. */
+/* Sends API_ENTRIES messages with total_bytes in all, and returns the request's code. */
 static unsigned
 send_batch(size_t total_bytes, uint8_t flags)
 {
-    struct call *call = call_new(CALL_SEND, 9, slice_from_text("news"), CALL_ENTRIES);
-    call->flags = flags;
-    for (unsigned i = 0; i < CALL_ENTRIES; i++)
-        set_message(&call->send[i].publish, total_bytes / CALL_ENTRIES);
-    forward(&call->parcel);
-    for (unsigned i = 0; call->code == 0 && i < CALL_ENTRIES; i++)
-        ck_assert_uint_eq(call->results[i].code, 0);
-    return call->code;
+    struct api_request *api_request =
+        api_request_new(API_SEND, 9, slice_from_text("news"), API_ENTRIES);
+    api_request->flags = flags;
+    for (unsigned i = 0; i < API_ENTRIES; i++)
+        set_message(&api_request->send[i].publish, total_bytes / API_ENTRIES);
+    forward(&api_request->rpc);
+    for (unsigned i = 0; api_request->code == 0 && i < API_ENTRIES; i++)
+        ck_assert_uint_eq(api_request->results[i].code, 0);
+    return api_request->code;
 }
 
 static void
 log_in_publisher(void)
 {
-    struct request *login = world_request(PARCEL_LOGIN, 1);
+    struct request *login = world_request(RPC_LOGIN, 1);
     login->login->queue = news_queue(&n, "news")->number;
     login->login->role = ROLE_PUBLISHER;
-    forward(&login->parcel);
-    broker_verified(n.w.b, parcel_number(1, gateway), true);
+    forward(&login->rpc);
+    broker_verified(n.w.b, rpc_client_id(1, gateway), true);
     commit_and_measure();
 }
 
@@ -111,12 +112,12 @@ log_in_publisher(void)
 static unsigned
 publish(size_t body_bytes, unsigned parser_code)
 {
-    struct request *r = world_request(PARCEL_PUBLISH, 1);
+    struct request *r = world_request(RPC_PUBLISH, 1);
     set_message(&r->publish, body_bytes);
     r->publish.fields.durability = 2;
     r->code = (uint16_t)parser_code;
     r->back = UINT32_MAX;
-    forward(&r->parcel);
+    forward(&r->rpc);
     return r->reply.code;
 }
 
@@ -132,7 +133,7 @@ START_TEST(a_batch_that_does_not_fit_with_its_fan_out_changes_nothing)
 {
     add_small_subscriptions();
     uint64_t digest = state_digest(n.w.state);
-    ck_assert_uint_eq(send_batch(7 * MIB, CALL_IS_WHOLE), FAILURE_REQUEST_SIZE);
+    ck_assert_uint_eq(send_batch(7 * MIB, API_IS_ATOMIC), FAILURE_REQUEST_SIZE);
     ck_assert_uint_eq(send_batch(7 * MIB, 0), FAILURE_REQUEST_SIZE);
     ck_assert_uint_lt(commit_and_measure(), 100);
     ck_assert_uint_eq(state_digest(n.w.state), digest);
@@ -142,7 +143,7 @@ END_TEST
 
 START_TEST(the_same_batch_fits_if_the_topic_has_few_subscriptions)
 {
-    ck_assert_uint_eq(send_batch(7 * MIB, CALL_IS_WHOLE), 0);
+    ck_assert_uint_eq(send_batch(7 * MIB, API_IS_ATOMIC), 0);
     ck_assert_uint_gt(commit_and_measure(), 7 * MIB);
 }
 END_TEST

@@ -30,26 +30,26 @@ teardown(void)
 static unsigned
 publish_and_look(unsigned times, uint8_t durability)
 {
-    struct mail_chain chain = {NULL, NULL};
-    struct parcel *parcel;
+    struct mail_list chain = {NULL, NULL};
+    struct rpc_msg *rpc;
     unsigned seen = 0;
     for (unsigned i = 0; i < times; i++) {
-        struct request *r = world_request(PARCEL_PUBLISH, 1);
+        struct request *r = world_request(RPC_PUBLISH, 1);
         r->publish.body = world_body("x", NULL);
         r->publish.fields = message_fields_default();
         r->publish.fields.durability = durability;
         world_send(&w, r);
     }
-    while ((parcel = world_parcel(&w, &chain)) != NULL) {
-        const struct request *r = (const struct request *)(const void *)parcel;
-        if (parcel->kind == PARCEL_PUBLISH) {
+    while ((rpc = world_rpc(&w, &chain)) != NULL) {
+        const struct request *r = (const struct request *)(const void *)rpc;
+        if (rpc->kind == RPC_PUBLISH) {
             ck_assert_int_gt(uuid_compare(&r->reply.id, &last), 0);
             ck_assert_uint_le(uuid7_ms(&r->reply.id),
-                              w.other->stamp_ms + LIMIT_ID_AHEAD_MS);
+                              w.other->timestamp_ms + LIMIT_ID_AHEAD_MS);
             last = r->reply.id;
             seen++;
         }
-        parcel_free(parcel);
+        rpc_free(rpc);
     }
     return seen;
 }
@@ -86,7 +86,7 @@ START_TEST(nothing_is_told_while_the_log_stands_still)
 }
 END_TEST
 
-START_TEST(ids_of_stored_messages_stay_near_their_entrys_stamp)
+START_TEST(ids_of_stored_messages_stay_near_their_entrys_timestamp)
 {
     world_log_in(&w, world_login(&w, 1, ROLE_PUBLISHER), true);
     for (int i = 0; i < 20; i++) {
@@ -120,12 +120,12 @@ START_TEST(session_ids_are_new_each_time)
         r->login->capacity = 1;
         world_log_in(&w, r, true);
         world_commit(&w);
-        struct mail_chain chain = {NULL, NULL};
-        struct parcel *parcel = world_parcel(&w, &chain);
-        ids[i] = ((struct request *)(void *)parcel)->reply.id;
+        struct mail_list chain = {NULL, NULL};
+        struct rpc_msg *rpc = world_rpc(&w, &chain);
+        ids[i] = ((struct request *)(void *)rpc)->reply.id;
         for (uint64_t before = 0; before < i; before++)
             ck_assert_int_ne(uuid_compare(&ids[i], &ids[before]), 0);
-        parcel_free(parcel);
+        rpc_free(rpc);
     }
 }
 END_TEST
@@ -138,7 +138,7 @@ suite_ids(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, ids_of_durability_0_grow_over_fail_overs);
     tcase_add_test(tc, nothing_is_told_while_the_log_stands_still);
-    tcase_add_test(tc, ids_of_stored_messages_stay_near_their_entrys_stamp);
+    tcase_add_test(tc, ids_of_stored_messages_stay_near_their_entrys_timestamp);
     tcase_add_test(tc, a_quick_election_leaves_room_for_ids);
     tcase_add_test(tc, session_ids_are_new_each_time);
     suite_add_tcase(suite, tc);

@@ -9,8 +9,8 @@
 #include <string.h>
 
 static struct world w;
-static struct call_handle handles[256]; /* the last one, by letter */
-static uint8_t priority;                /* of those that are sent; 0: not given */
+static struct api_receipt_handle handles[256]; /* the last one, by letter */
+static uint8_t priority; /* of those that are sent; 0: not given */
 
 static void
 setup(void)
@@ -31,8 +31,8 @@ send_letters(const char *letters, const char *key, uint32_t delay_secs)
 {
     for (; *letters != '\0'; letters++) {
         char body[2] = {*letters, '\0'};
-        struct call *call = call_about(CALL_SEND, 1, 1);
-        struct call_send *send = &call->send[0];
+        struct api_request *api_request = call_about(API_SEND, 1, 1);
+        struct api_send *send = &api_request->send[0];
         fill_send(send, "");
         blob_put(send->publish.body);
         send->publish.body = world_body(body, key);
@@ -40,15 +40,15 @@ send_letters(const char *letters, const char *key, uint32_t delay_secs)
         send->publish.fields.delay_secs = delay_secs;
         send->priority = priority;
         send->has_delay = true;
-        struct call *reply = ask(&w, call);
+        struct api_request *reply = ask(&w, api_request);
         ck_assert_ptr_nonnull(reply);
         ck_assert_uint_eq(reply->code + reply->results[0].code, 0);
-        parcel_free(&reply->parcel);
+        rpc_free(&reply->rpc);
     }
 }
 
 static const char *
-letters_of(struct call *reply)
+letters_of(struct api_request *reply)
 {
     static char letters[17];
     memset(letters, 0, sizeof letters);
@@ -58,18 +58,18 @@ letters_of(struct call *reply)
         handles[letter] = reply->messages[i].handle;
         letters[i] = (char)letter;
     }
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
     return letters;
 }
 
 /* What an answer with at most so many has. */
 static const char *
-take(uint8_t most)
+take(uint8_t max)
 {
-    struct call *call = call_about(CALL_RECEIVE, 2, most);
-    call->has_lease = true;
-    call->lease_secs = 10;
-    return letters_of(ask(&w, call));
+    struct api_request *api_request = call_about(API_RECEIVE, 2, max);
+    api_request->has_lease = true;
+    api_request->lease_secs = 10;
+    return letters_of(ask(&w, api_request));
 }
 
 static void
@@ -81,7 +81,7 @@ finish(char letter)
 static void
 give_back(char letter)
 {
-    ck_assert_uint_eq(settle_by(&w, CALL_EXTEND, &handles[(uint8_t)letter], 0, 0), 0);
+    ck_assert_uint_eq(settle_by(&w, API_EXTEND, &handles[(uint8_t)letter], 0, 0), 0);
 }
 
 START_TEST(ordered_gives_none_of_a_key_while_an_earlier_one_is_held)
@@ -135,9 +135,9 @@ START_TEST(ordered_goes_on_when_the_first_one_dies)
     set_setting(&w, SETTING_WAIT_SECS, 20);
     send_letters("ab", "one", 0);
     ck_assert_str_eq(take(1), "a");
-    ck_assert_ptr_null(ask(&w, call_about(CALL_RECEIVE, 5, 10)));
+    ck_assert_ptr_null(ask(&w, call_about(API_RECEIVE, 5, 10)));
     world_tick(&w, 10000);
-    ck_assert_str_eq(letters_of(answered(&w)), "b");
+    ck_assert_str_eq(letters_of(replied(&w)), "b");
     ck_assert_uint_eq(world_queue(&w)->counts.dead, 1);
 }
 END_TEST
@@ -148,7 +148,7 @@ START_TEST(ordered_gives_a_subscriber_one_of_a_key_at_a_time)
     subscribe(&w, 20);
     send_letters("ab", "one", 0);
     send_letters("x", "two", 0);
-    ck_assert_uint_eq(world_queue(&w)->counts.held, 2);
+    ck_assert_uint_eq(world_queue(&w)->counts.in_flight, 2);
     ck_assert_str_eq(take(10), "");
 }
 END_TEST
@@ -164,9 +164,9 @@ START_TEST(limit_holds_so_many_of_a_key)
     finish('b');
     ck_assert_str_eq(take(10), "c");
     set_setting(&w, SETTING_WAIT_SECS, 20);
-    ck_assert_ptr_null(ask(&w, call_about(CALL_RECEIVE, 5, 10)));
+    ck_assert_ptr_null(ask(&w, call_about(API_RECEIVE, 5, 10)));
     set_setting(&w, SETTING_KEY_LIMIT, 3);
-    ck_assert_str_eq(letters_of(answered(&w)), "d");
+    ck_assert_str_eq(letters_of(replied(&w)), "d");
 }
 END_TEST
 
@@ -179,10 +179,10 @@ START_TEST(limit_counts_a_lease_that_goes_on_after_its_end)
     send_letters("x", "one", 0);
     world_tick(&w, 1000); /* a waits behind b and x */
     ck_assert_str_eq(take(10), "b");
-    ck_assert_uint_eq(settle_by(&w, CALL_EXTEND, &handles['a'], 20, CALL_TAKES_OVERDUE),
+    ck_assert_uint_eq(settle_by(&w, API_EXTEND, &handles['a'], 20, API_ACCEPTS_OVERDUE),
                       FAILURE_NO_LEASE);
     finish('b');
-    ck_assert_uint_eq(settle_by(&w, CALL_EXTEND, &handles['a'], 20, CALL_TAKES_OVERDUE),
+    ck_assert_uint_eq(settle_by(&w, API_EXTEND, &handles['a'], 20, API_ACCEPTS_OVERDUE),
                       0);
     ck_assert_str_eq(take(10), "");
 }
@@ -242,7 +242,7 @@ START_TEST(a_peek_shows_what_a_key_holds_back)
     set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
     send_letters("abc", "one", 0);
     ck_assert_str_eq(take(1), "a");
-    ck_assert_str_eq(letters_of(ask(&w, call_about(CALL_PEEK, 2, 10))), "bc");
+    ck_assert_str_eq(letters_of(ask(&w, call_about(API_PEEK, 2, 10))), "bc");
 }
 END_TEST
 

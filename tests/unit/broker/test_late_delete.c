@@ -26,28 +26,28 @@ teardown(void)
 
 /* Deletes as SQS does on a queue that is not a FIFO queue. */
 static unsigned
-delete_late(const struct call_handle *handle)
+delete_late(const struct api_receipt_handle *handle)
 {
-    return settle_by(&w, CALL_DELETE, handle, 0,
-                     CALL_TAKES_OVERDUE | CALL_ACCEPTS_OLD_HANDLE);
+    return settle_by(&w, API_DELETE, handle, 0,
+                     API_ACCEPTS_OVERDUE | API_ACCEPTS_OLD_HANDLE);
 }
 
 static void
 send_with_key(const char *key)
 {
-    struct call *call = call_about(CALL_SEND, 1, 1);
-    call->send[0].publish.body = world_body("job", key);
-    call->send[0].publish.fields.type = 1;
-    call->send[0].publish.fields.key_size = (uint8_t)strlen(key);
-    ck_assert_ptr_eq(ask(&w, call), call);
-    ck_assert_uint_eq(call->code + call->results[0].code, 0);
-    parcel_free(&call->parcel);
+    struct api_request *api_request = call_about(API_SEND, 1, 1);
+    api_request->send[0].publish.body = world_body("job", key);
+    api_request->send[0].publish.fields.type = 1;
+    api_request->send[0].publish.fields.key_size = (uint8_t)strlen(key);
+    ck_assert_ptr_eq(ask(&w, api_request), api_request);
+    ck_assert_uint_eq(api_request->code + api_request->results[0].code, 0);
+    rpc_free(&api_request->rpc);
 }
 
-static struct call_handle
+static struct api_receipt_handle
 receive_and_time_out(void)
 {
-    struct call_handle handle = receive(&w);
+    struct api_receipt_handle handle = receive(&w);
     ck_assert_uint_gt(handle.lease, 0);
     world_tick(&w, LEASE_MS);
     return handle;
@@ -67,16 +67,16 @@ new_queue(const char *name)
 }
 
 static void
-run_task(const struct queue *source, enum run_kind kind, const char *target)
+run_task(const struct queue *source, enum task_kind kind, const char *target)
 {
-    struct run_spec spec = {.kind = kind, .target = slice_from_text(target)};
+    struct task_spec spec = {.kind = kind, .target = slice_from_text(target)};
     world_tick(&w, 1);
-    ck_assert_uint_eq(broker_start_run(w.b, source, &spec), 0);
+    ck_assert_uint_eq(broker_start_task(w.b, source, &spec), 0);
     for (int i = 0; i < 3; i++) {
         world_commit(&w);
         world_tick(&w, 1);
     }
-    ck_assert_uint_eq(run_by_age(source, 0)->moved, 1);
+    ck_assert_uint_eq(task_by_age(source, 0)->moved, 1);
 }
 
 START_TEST(an_expired_handle_deletes_in_every_key_mode)
@@ -85,7 +85,7 @@ START_TEST(an_expired_handle_deletes_in_every_key_mode)
     set_setting(&w, SETTING_RETRY_DELAY_SECS, 5);
     send_with_key("k");
     send_with_key("k");
-    struct call_handle handle = receive_and_time_out();
+    struct api_receipt_handle handle = receive_and_time_out();
     ck_assert_uint_eq(delete_late(&handle), 0);
     ck_assert_uint_eq(delete_late(&handle), FAILURE_GONE);
     ck_assert_uint_eq(message_count(), 1);
@@ -97,9 +97,9 @@ START_TEST(an_earlier_handle_deletes_a_redelivered_message)
 {
     set_setting(&w, SETTING_DEFAULT_DURABILITY, (uint64_t)_i);
     send_text(&w, "job", 0);
-    struct call_handle first = receive_and_time_out();
+    struct api_receipt_handle first = receive_and_time_out();
     receive_and_time_out();
-    struct call_handle third = receive(&w);
+    struct api_receipt_handle third = receive(&w);
     ck_assert_uint_eq(delete_late(&first), 0);
     ck_assert_uint_eq(message_count(), 0);
     ck_assert_uint_eq(delete_late(&third), FAILURE_GONE);
@@ -110,9 +110,10 @@ START_TEST(an_earlier_handle_deletes_a_message_that_a_subscriber_has)
 {
     set_setting(&w, SETTING_DEFAULT_DURABILITY, (uint64_t)_i);
     send_text(&w, "job", 0);
-    struct call_handle handle = receive_and_time_out();
+    struct api_receipt_handle handle = receive_and_time_out();
     subscribe(&w, 20);
-    ck_assert_int_eq(queue_message(world_queue(&w), &handle.id)->place, PLACE_HELD);
+    ck_assert_int_eq(queue_message(world_queue(&w), &handle.id)->state,
+                     MESSAGE_UNACKED);
     ck_assert_uint_eq(delete_late(&handle), 0);
     ck_assert_uint_eq(message_count(), 0);
 }
@@ -122,7 +123,7 @@ START_TEST(an_earlier_handle_does_not_release_a_key_that_is_in_flight)
 {
     set_setting(&w, SETTING_KEY_MODE, _i == 0 ? KEY_MODE_ORDERED : KEY_MODE_LIMIT);
     send_with_key("k");
-    struct call_handle first = receive_and_time_out();
+    struct api_receipt_handle first = receive_and_time_out();
     ck_assert_uint_gt(receive(&w).lease, first.lease);
     send_with_key("k");
     ck_assert_uint_eq(delete_late(&first), FAILURE_NO_LEASE);
@@ -136,7 +137,7 @@ START_TEST(a_message_without_a_key_has_no_order_to_protect)
 {
     set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
     send_text(&w, "job", 0);
-    struct call_handle first = receive_and_time_out();
+    struct api_receipt_handle first = receive_and_time_out();
     ck_assert_uint_gt(receive(&w).lease, first.lease);
     ck_assert_uint_eq(delete_late(&first), 0);
 }
@@ -146,15 +147,15 @@ START_TEST(a_fifo_queue_rejects_an_expired_handle)
 {
     set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
     send_with_key("k");
-    struct call_handle handle = receive_and_time_out();
-    ck_assert_uint_eq(settle_by(&w, CALL_DELETE, &handle, 0, CALL_TAKES_OVERDUE),
+    struct api_receipt_handle handle = receive_and_time_out();
+    ck_assert_uint_eq(settle_by(&w, API_DELETE, &handle, 0, API_ACCEPTS_OVERDUE),
                       FAILURE_NO_LEASE);
 }
 END_TEST
 
 START_TEST(a_handle_that_was_never_issued_is_rejected)
 {
-    struct call_handle handle = {send_text(&w, "job", 0), 0};
+    struct api_receipt_handle handle = {send_text(&w, "job", 0), 0};
     ck_assert_uint_eq(delete_late(&handle), FAILURE_NO_LEASE);
     uint32_t issued = receive(&w).lease;
     ck_assert_uint_eq(delete_late(&handle), FAILURE_NO_LEASE);
@@ -168,14 +169,14 @@ START_TEST(a_dead_lettered_or_redriven_message_is_not_reported_as_gone)
 {
     const struct queue *source = _i == 0 ? world_queue(&w) : new_queue("dead");
     if (_i == 1)
-        set_setting(&w, SETTING_DEAD_LETTERS_TO, source->number);
+        set_setting(&w, SETTING_DEAD_LETTER_QUEUE, source->number);
     set_setting(&w, SETTING_MAX_DELIVERIES, 1);
     send_text(&w, "job", 0);
-    struct call_handle handle = receive_and_time_out();
+    struct api_receipt_handle handle = receive_and_time_out();
     ck_assert_uint_eq(delete_late(&handle), FAILURE_NO_LEASE);
-    run_task(source, _i == 0 ? RUN_REDRIVE : RUN_MOVE, "");
+    run_task(source, _i == 0 ? TASK_REDRIVE : TASK_MOVE, "");
     ck_assert_uint_eq(delete_late(&handle), FAILURE_NO_LEASE);
-    struct call_handle redriven = receive(&w);
+    struct api_receipt_handle redriven = receive(&w);
     ck_assert_uint_eq(delete_late(&handle), FAILURE_NO_LEASE);
     ck_assert_uint_eq(delete_late(&redriven), 0);
     ck_assert_uint_eq(delete_late(&handle), FAILURE_GONE);
@@ -189,12 +190,12 @@ START_TEST(a_moved_message_is_not_reported_as_gone)
     const struct queue *source = _i == 0 ? world_queue(&w) : new_queue("dead");
     create_queue(&w, "other");
     if (_i == 1) {
-        set_setting(&w, SETTING_DEAD_LETTERS_TO, source->number);
+        set_setting(&w, SETTING_DEAD_LETTER_QUEUE, source->number);
         set_setting(&w, SETTING_MAX_DELIVERIES, 1);
     }
     send_text(&w, "job", 0);
-    struct call_handle handle = receive_and_time_out();
-    run_task(source, RUN_MOVE, "other");
+    struct api_receipt_handle handle = receive_and_time_out();
+    run_task(source, TASK_MOVE, "other");
     ck_assert_uint_eq(delete_late(&handle), FAILURE_NO_LEASE);
 }
 END_TEST
@@ -203,7 +204,7 @@ END_TEST
 START_TEST(a_message_past_its_retention_is_really_deleted)
 {
     send_text(&w, "job", 0);
-    struct call_handle handle = receive(&w);
+    struct api_receipt_handle handle = receive(&w);
     world_tick(&w, 5000);
     set_setting(&w, SETTING_RETENTION_SECS, 1);
     delete_late(&handle);

@@ -27,7 +27,7 @@ teardown(void)
 START_TEST(a_message_is_received_by_one_and_deleted_by_its_handle)
 {
     struct uuid id = send_text(&w, "one", 0);
-    struct call_handle handle = receive(&w);
+    struct api_receipt_handle handle = receive(&w);
     ck_assert_int_eq(uuid_compare(&handle.id, &id), 0);
     ck_assert_uint_eq(receive(&w).lease, 0);
     ck_assert_uint_eq(delete_message(&w, &handle), 0);
@@ -39,39 +39,39 @@ END_TEST
 START_TEST(a_lease_ends_and_its_handle_never_acts_on_the_next_holder)
 {
     send_text(&w, "one", 0);
-    struct call_handle first = receive(&w);
+    struct api_receipt_handle first = receive(&w);
     world_tick(&w, 9999);
     ck_assert_uint_eq(receive(&w).lease, 0);
     world_tick(&w, 1);
-    struct call_handle second = receive(&w);
+    struct api_receipt_handle second = receive(&w);
     ck_assert_uint_eq(second.lease, first.lease + 1);
-    ck_assert_uint_eq(settle_by(&w, CALL_DELETE, &first, 0, CALL_TAKES_OVERDUE),
+    ck_assert_uint_eq(settle_by(&w, API_DELETE, &first, 0, API_ACCEPTS_OVERDUE),
                       FAILURE_NO_LEASE);
-    ck_assert_uint_eq(settle_by(&w, CALL_EXTEND, &first, 50, CALL_TAKES_OVERDUE),
+    ck_assert_uint_eq(settle_by(&w, API_EXTEND, &first, 50, API_ACCEPTS_OVERDUE),
                       FAILURE_NO_LEASE);
     ck_assert_uint_eq(delete_message(&w, &second), 0);
 }
 END_TEST
 
 /* Receives a message whose last lease number is number, on both nodes. */
-static struct call_handle
+static struct api_receipt_handle
 receive_after_lease(uint32_t number)
 {
     struct uuid id = send_text(&w, "one", 0);
-    queue_message(world_queue(&w), &id)->given.lease = number;
-    queue_message(state_queue(w.other, world_queue(&w)->number), &id)->given.lease =
+    queue_message(world_queue(&w), &id)->delivery.lease = number;
+    queue_message(state_queue(w.other, world_queue(&w)->number), &id)->delivery.lease =
         number;
     return receive(&w);
 }
 
 START_TEST(lease_numbers_wrap_around_to_one)
 {
-    struct call_handle handle = receive_after_lease(UINT32_MAX);
+    struct api_receipt_handle handle = receive_after_lease(UINT32_MAX);
     ck_assert_uint_eq(handle.lease, 1);
     ck_assert_uint_eq(delete_message(&w, &handle), 0);
 
     handle = receive_after_lease(UINT32_MAX - 1);
-    ck_assert_uint_eq(settle_by(&w, CALL_EXTEND, &handle, 20, CALL_RENEWS), 0);
+    ck_assert_uint_eq(settle_by(&w, API_EXTEND, &handle, 20, API_RENEWS), 0);
     ck_assert_uint_eq(delete_message(&w, &handle), FAILURE_NO_LEASE);
     handle.lease = 1;
     ck_assert_uint_eq(delete_message(&w, &handle), 0);
@@ -81,13 +81,13 @@ END_TEST
 START_TEST(a_handle_that_is_over_counts_while_nobody_else_got_the_message)
 {
     send_text(&w, "one", 0);
-    struct call_handle handle = receive(&w);
+    struct api_receipt_handle handle = receive(&w);
     world_tick(&w, 10000);
     ck_assert_uint_eq(delete_message(&w, &handle), FAILURE_NO_LEASE);
-    ck_assert_uint_eq(settle_by(&w, CALL_EXTEND, &handle, 20, CALL_TAKES_OVERDUE), 0);
+    ck_assert_uint_eq(settle_by(&w, API_EXTEND, &handle, 20, API_ACCEPTS_OVERDUE), 0);
     ck_assert_uint_eq(receive(&w).lease, 0);
     world_tick(&w, 20000);
-    ck_assert_uint_eq(settle_by(&w, CALL_DELETE, &handle, 0, CALL_TAKES_OVERDUE), 0);
+    ck_assert_uint_eq(settle_by(&w, API_DELETE, &handle, 0, API_ACCEPTS_OVERDUE), 0);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 0);
 }
 END_TEST
@@ -95,16 +95,16 @@ END_TEST
 START_TEST(a_lease_is_extended_renewed_and_given_back)
 {
     send_text(&w, "one", 0);
-    struct call_handle handle = receive(&w);
-    struct call_handle old = handle;
-    ck_assert_uint_eq(settle_by(&w, CALL_EXTEND, &handle, 30, 0), 0);
+    struct api_receipt_handle handle = receive(&w);
+    struct api_receipt_handle old = handle;
+    ck_assert_uint_eq(settle_by(&w, API_EXTEND, &handle, 30, 0), 0);
     world_tick(&w, 29999);
-    ck_assert_uint_eq(settle_by(&w, CALL_EXTEND, &handle, 30, CALL_RENEWS), 0);
+    ck_assert_uint_eq(settle_by(&w, API_EXTEND, &handle, 30, API_RENEWS), 0);
     handle.lease++;
     ck_assert_uint_eq(delete_message(&w, &old), FAILURE_NO_LEASE);
     world_tick(&w, 29999);
     ck_assert_uint_eq(receive(&w).lease, 0);
-    ck_assert_uint_eq(settle_by(&w, CALL_EXTEND, &handle, 0, 0), 0);
+    ck_assert_uint_eq(settle_by(&w, API_EXTEND, &handle, 0, 0), 0);
     ck_assert_uint_eq(receive(&w).lease, handle.lease + 1);
 }
 END_TEST
@@ -113,31 +113,31 @@ END_TEST
 static int
 await_message(void)
 {
-    struct call *reply = NULL;
+    struct api_request *reply = NULL;
     int secs = 0;
-    for (; (reply = answered(&w)) == NULL; secs++)
+    for (; (reply = replied(&w)) == NULL; secs++)
         world_tick(&w, 1000);
     ck_assert_uint_eq(reply->message_count, 1);
     ck_assert_uint_eq(delete_message(&w, &reply->messages[0].handle), 0);
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
     return secs;
 }
 
 START_TEST(who_waits_is_served_when_a_message_comes_a_delay_or_a_lease_ends)
 {
     set_setting(&w, SETTING_WAIT_SECS, 20);
-    ck_assert_ptr_null(ask(&w, call_about(CALL_RECEIVE, 5, 10)));
-    struct call *call = call_about(CALL_SEND, 1, 1);
-    fill_send(&call->send[0], "one");
-    broker_handle(w.b, &call->parcel);
-    parcel_free(&answered(&w)->parcel); /* the send's reply */
+    ck_assert_ptr_null(ask(&w, call_about(API_RECEIVE, 5, 10)));
+    struct api_request *api_request = call_about(API_SEND, 1, 1);
+    fill_send(&api_request->send[0], "one");
+    broker_handle(w.b, &api_request->rpc);
+    rpc_free(&replied(&w)->rpc); /* the send's reply */
     ck_assert_int_eq(await_message(), 0);
     send_text(&w, "delayed", 5);
-    ck_assert_ptr_null(ask(&w, call_about(CALL_RECEIVE, 5, 10)));
+    ck_assert_ptr_null(ask(&w, call_about(API_RECEIVE, 5, 10)));
     ck_assert_int_eq(await_message(), 5);
     send_text(&w, "leased", 0);
     ck_assert_uint_gt(receive(&w).lease, 0);
-    ck_assert_ptr_null(ask(&w, call_about(CALL_RECEIVE, 5, 10)));
+    ck_assert_ptr_null(ask(&w, call_about(API_RECEIVE, 5, 10)));
     ck_assert_int_eq(await_message(), 10);
 }
 END_TEST
@@ -145,16 +145,16 @@ END_TEST
 START_TEST(who_waits_gets_nothing_when_the_time_is_up_or_the_connection_is_gone)
 {
     set_setting(&w, SETTING_WAIT_SECS, 7);
-    ck_assert_ptr_null(ask(&w, call_about(CALL_RECEIVE, 5, 1)));
-    ck_assert_ptr_null(ask(&w, call_about(CALL_RECEIVE, 6, 1)));
-    broker_handle(w.b, &world_signal(PARCEL_CLOSED, 5)->parcel);
+    ck_assert_ptr_null(ask(&w, call_about(API_RECEIVE, 5, 1)));
+    ck_assert_ptr_null(ask(&w, call_about(API_RECEIVE, 6, 1)));
+    broker_handle(w.b, &world_signal(RPC_CLOSED, 5)->rpc);
     world_tick(&w, 6999);
-    ck_assert_ptr_null(answered(&w));
+    ck_assert_ptr_null(replied(&w));
     world_tick(&w, 1);
-    struct call *reply = answered(&w);
-    ck_assert_uint_eq(reply->parcel.conn, 6);
+    struct api_request *reply = replied(&w);
+    ck_assert_uint_eq(reply->rpc.conn, 6);
     ck_assert_uint_eq(reply->message_count, 0);
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
     send_text(&w, "one", 0);
     ck_assert_uint_gt(world_queue(&w)->waiting.count, 0);
 }
@@ -164,13 +164,13 @@ START_TEST(a_long_poll_keeps_its_real_length_while_cluster_time_is_slowed)
 {
     set_setting(&w, SETTING_WAIT_SECS, 20);
     broker_set_slowed(w.b, true);
-    ck_assert_ptr_null(ask(&w, call_about(CALL_RECEIVE, 5, 1)));
+    ck_assert_ptr_null(ask(&w, call_about(API_RECEIVE, 5, 1)));
     world_tick(&w, 9999);
-    ck_assert_ptr_null(answered(&w));
+    ck_assert_ptr_null(replied(&w));
     world_tick(&w, 1);
-    struct call *reply = answered(&w);
+    struct api_request *reply = replied(&w);
     ck_assert_ptr_nonnull(reply);
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
 }
 END_TEST
 
@@ -179,25 +179,25 @@ START_TEST(a_queue_that_goes_answers_who_waits)
     uint64_t batch;
     set_setting(&w, SETTING_WAIT_SECS, 7);
     create_queue(&w, "other");
-    ck_assert_ptr_null(ask(&w, call_about(CALL_PEEK, 5, 1)));
+    ck_assert_ptr_null(ask(&w, call_about(API_PEEK, 5, 1)));
     ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("demo"), &batch), ST_OK);
-    struct call *reply = answered(&w);
+    struct api_request *reply = replied(&w);
     ck_assert_uint_eq(reply->code, FAILURE_NO_QUEUE);
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
 }
 END_TEST
 
 START_TEST(a_queue_that_goes_answers_who_purges_it)
 {
     uint64_t batch;
-    send_many(&w, LIMIT_SWEEP_MESSAGES + CALL_ENTRIES);
+    send_many(&w, LIMIT_BULK_MESSAGES + API_ENTRIES);
     create_queue(&w, "other");
-    ck_assert_ptr_null(ask(&w, call_about(CALL_PURGE, 5, 0))); /* it goes on */
+    ck_assert_ptr_null(ask(&w, call_about(API_PURGE, 5, 0))); /* it goes on */
     ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("demo"), &batch), ST_OK);
-    struct call *reply = answered(&w);
+    struct api_request *reply = replied(&w);
     ck_assert_ptr_nonnull(reply);
     ck_assert_uint_eq(reply->code, FAILURE_NO_QUEUE);
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
 }
 END_TEST
 
@@ -205,13 +205,13 @@ END_TEST
 START_TEST(what_is_given_back_is_not_renewed)
 {
     send_text(&w, "one", 0);
-    struct call *call = call_about(CALL_EXTEND, 3, 1);
-    call->handles[0] = receive(&w);
-    call->flags = CALL_RENEWS;
-    struct call *reply = ask(&w, call);
+    struct api_request *api_request = call_about(API_EXTEND, 3, 1);
+    api_request->handles[0] = receive(&w);
+    api_request->flags = API_RENEWS;
+    struct api_request *reply = ask(&w, api_request);
     ck_assert_uint_eq(reply->results[0].code, 0);
     ck_assert_uint_lt(reply->results[0].lease, receive(&w).lease);
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
 }
 END_TEST
 
@@ -222,10 +222,10 @@ START_TEST(an_answer_has_fewer_messages_when_they_are_long)
     for (int i = 0; i < 3; i++)
         send_text(&w, text, 0);
     for (int i = 0; i < 3; i++) {
-        struct call *reply =
-            ask(&w, call_about(i == 0 ? CALL_PEEK : CALL_RECEIVE, 2, 10));
+        struct api_request *reply =
+            ask(&w, call_about(i == 0 ? API_PEEK : API_RECEIVE, 2, 10));
         ck_assert_uint_eq(reply->message_count, i < 2 ? 2 : 1);
-        parcel_free(&reply->parcel);
+        rpc_free(&reply->rpc);
     }
 }
 END_TEST
@@ -236,11 +236,11 @@ START_TEST(a_peek_changes_nothing)
     send_text(&w, "two", 0);
     send_text(&w, "later", 5);
     for (int i = 0; i < 2; i++) {
-        struct call *reply = ask(&w, call_about(CALL_PEEK, 2, 10));
+        struct api_request *reply = ask(&w, call_about(API_PEEK, 2, 10));
         ck_assert_uint_eq(reply->message_count, 2);
         ck_assert_uint_eq(reply->messages[0].deliveries, 0);
         ck_assert_uint_eq(reply->messages[0].first_ms, 0);
-        parcel_free(&reply->parcel);
+        rpc_free(&reply->rpc);
     }
 }
 END_TEST
@@ -250,12 +250,12 @@ static void
 exhaust(uint64_t deliveries)
 {
     for (uint64_t i = 0; i < deliveries; i++) {
-        struct call_handle handle = receive(&w);
+        struct api_receipt_handle handle = receive(&w);
         ck_assert_uint_gt(handle.lease, 0);
         if (i % 2 == 0)
             world_tick(&w, 10000);
         else
-            ck_assert_uint_eq(settle_by(&w, CALL_EXTEND, &handle, 0, 0), 0);
+            ck_assert_uint_eq(settle_by(&w, API_EXTEND, &handle, 0, 0), 0);
     }
     ck_assert_uint_eq(receive(&w).lease, 0);
 }
@@ -268,7 +268,7 @@ START_TEST(a_message_is_given_so_many_times_and_dies)
     exhaust(3);
     ck_assert_uint_eq(q->counts.dead_for[DEAD_ATTEMPTS], 1);
     ck_assert_uint_eq(q->totals.dead_for[DEAD_ATTEMPTS], 1);
-    set_setting(&w, SETTING_ON_EXHAUSTED, FATE_DISCARDED);
+    set_setting(&w, SETTING_ON_EXHAUSTED, POLICY_DISCARD);
     send_text(&w, "two", 0);
     exhaust(3);
     ck_assert_uint_eq(q->counts.messages, 1);
@@ -281,17 +281,18 @@ START_TEST(dead_letters_go_to_another_queue_while_it_is_there)
     create_queue(&w, "dead");
     struct queue *to = state_queue_by_name(w.state, slice_from_text("dead"));
     set_setting(&w, SETTING_MAX_DELIVERIES, 1);
-    set_setting(&w, SETTING_DEAD_LETTERS_TO, to->number);
+    set_setting(&w, SETTING_DEAD_LETTER_QUEUE, to->number);
     struct uuid id = send_text(&w, "one", 0);
     exhaust(1);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 0);
-    struct call *call = call_new(CALL_RECEIVE, 9, slice_from_text("dead"), 1);
-    struct call *reply = ask(&w, call);
+    struct api_request *api_request =
+        api_request_new(API_RECEIVE, 9, slice_from_text("dead"), 1);
+    struct api_request *reply = ask(&w, api_request);
     ck_assert_uint_eq(reply->message_count, 1);
     ck_assert_int_eq(uuid_compare(&reply->messages[0].handle.id, &id), 0);
-    ck_assert_str_eq(reply->messages[0].origin, "demo");
+    ck_assert_str_eq(reply->messages[0].source_queue, "demo");
     ck_assert_uint_eq(reply->messages[0].deliveries, 2);
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
     ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("dead"), &batch), ST_OK);
     send_text(&w, "two", 0);
     exhaust(1);
@@ -326,11 +327,12 @@ START_TEST(a_queue_counts_returns_to_itself_alone)
     ck_assert_int_eq(
         broker_set_settings(w.b, slice_from_text("dead"), &retries, &batch), ST_OK);
     set_setting(&w, SETTING_MAX_DELIVERIES, 3);
-    set_setting(&w, SETTING_DEAD_LETTERS_TO, to->number);
+    set_setting(&w, SETTING_DEAD_LETTER_QUEUE, to->number);
     send_text(&w, "one", 0);
     exhaust(3);
-    struct call *call = call_new(CALL_RECEIVE, 9, slice_from_text("dead"), 1);
-    parcel_free(&ask(&w, call)->parcel);
+    struct api_request *api_request =
+        api_request_new(API_RECEIVE, 9, slice_from_text("dead"), 1);
+    rpc_free(&ask(&w, api_request)->rpc);
     world_tick(&w, 30000);
     ck_assert_uint_eq(to->waiting.count, 1);
     ck_assert_uint_eq(waiting_first(to)->ready_ms, broker_cluster_time_ms(w.b) + 5000);
@@ -340,7 +342,7 @@ END_TEST
 START_TEST(a_handle_is_good_at_the_next_leader)
 {
     send_text(&w, "one", 0);
-    struct call_handle handle = receive(&w);
+    struct api_receipt_handle handle = receive(&w);
     world_fail_over(&w);
     ck_assert_uint_eq(receive(&w).lease, 0);
     ck_assert_uint_eq(delete_message(&w, &handle), 0);
@@ -352,15 +354,15 @@ START_TEST(leases_of_durability_0_are_passed_on)
 {
     set_setting(&w, SETTING_DEFAULT_DURABILITY, 0);
     send_text(&w, "one", 0);
-    struct call_handle old = receive(&w);
+    struct api_receipt_handle old = receive(&w);
     send_text(&w, "two", 0);
-    struct call_handle held = receive(&w);
-    ck_assert_uint_eq(settle_by(&w, CALL_EXTEND, &old, 0, 0), 0);
+    struct api_receipt_handle held = receive(&w);
+    ck_assert_uint_eq(settle_by(&w, API_EXTEND, &old, 0, 0), 0);
     world_hand_over(&w);
     world_tick(&w, 1);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 2);
     ck_assert_uint_eq(receive(&w).lease, old.lease + 1);
-    ck_assert_uint_eq(settle_by(&w, CALL_DELETE, &old, 0, CALL_TAKES_OVERDUE),
+    ck_assert_uint_eq(settle_by(&w, API_DELETE, &old, 0, API_ACCEPTS_OVERDUE),
                       FAILURE_NO_LEASE);
     ck_assert_uint_eq(delete_message(&w, &held), 0);
 }
@@ -370,32 +372,32 @@ START_TEST(sessions_and_polls_take_turns)
 {
     subscribe(&w, 20);
     for (uint64_t conn = 21; conn < 23; conn++) {
-        struct call *call = call_about(CALL_RECEIVE, conn, 1);
-        call->has_wait = true;
-        call->wait_secs = 20;
-        ck_assert_ptr_null(ask(&w, call));
+        struct api_request *api_request = call_about(API_RECEIVE, conn, 1);
+        api_request->has_wait = true;
+        api_request->wait_secs = 20;
+        ck_assert_ptr_null(ask(&w, api_request));
     }
     for (int i = 0; i < 4; i++)
         send_text(&w, "one", 0);
     ck_assert_uint_eq(world_queue(&w)->counts.leased, 2);
-    ck_assert_uint_eq(world_queue(&w)->counts.held, 4);
+    ck_assert_uint_eq(world_queue(&w)->counts.in_flight, 4);
 }
 END_TEST
 
 START_TEST(many_leases_that_end_at_once_come_back_in_steps)
 {
     const struct queue *q = world_queue(&w);
-    for (int i = 0; i < 3 * TURN_LEASES / CALL_ENTRIES; i++) {
-        struct call *call = call_about(CALL_SEND, 1, CALL_ENTRIES);
-        for (int j = 0; j < CALL_ENTRIES; j++)
-            fill_send(&call->send[j], "x");
-        parcel_free(&ask(&w, call)->parcel);
-        parcel_free(&ask(&w, call_about(CALL_RECEIVE, 2, CALL_ENTRIES))->parcel);
+    for (int i = 0; i < 3 * TICK_LEASES_MAX / API_ENTRIES; i++) {
+        struct api_request *api_request = call_about(API_SEND, 1, API_ENTRIES);
+        for (int j = 0; j < API_ENTRIES; j++)
+            fill_send(&api_request->send[j], "x");
+        rpc_free(&ask(&w, api_request)->rpc);
+        rpc_free(&ask(&w, call_about(API_RECEIVE, 2, API_ENTRIES))->rpc);
     }
-    ck_assert_uint_eq(q->counts.leased, 3 * TURN_LEASES);
+    ck_assert_uint_eq(q->counts.leased, 3 * TICK_LEASES_MAX);
     for (uint64_t left = 3; left > 0; left--) {
         world_tick(&w, left == 3 ? 30000 : 1);
-        ck_assert_uint_eq(q->counts.leased, (left - 1) * TURN_LEASES);
+        ck_assert_uint_eq(q->counts.leased, (left - 1) * TICK_LEASES_MAX);
     }
 }
 END_TEST
@@ -404,19 +406,19 @@ START_TEST(all_queues_share_the_steps_in_which_leases_end)
 {
     create_queue(&w, "other");
     const struct queue *other = state_queue_by_name(w.state, slice_from_text("other"));
-    for (int i = 0; i < 2 * TURN_LEASES; i++) {
+    for (int i = 0; i < 2 * TICK_LEASES_MAX; i++) {
         struct slice name = slice_from_text(i % 2 == 0 ? "demo" : "other");
-        struct call *send = call_new(CALL_SEND, 1, name, 1);
+        struct api_request *send = api_request_new(API_SEND, 1, name, 1);
         fill_send(&send->send[0], "x");
-        broker_handle(w.b, &send->parcel);
-        broker_handle(w.b, &call_new(CALL_RECEIVE, 2, name, 1)->parcel);
+        broker_handle(w.b, &send->rpc);
+        broker_handle(w.b, &api_request_new(API_RECEIVE, 2, name, 1)->rpc);
     }
     world_commit(&w);
     world_drain(&w);
     world_tick(&w, 30000);
     ck_assert_pstr_eq(world_check(&w), NULL);
     ck_assert_uint_eq(world_queue(&w)->counts.leased + other->counts.leased,
-                      TURN_LEASES);
+                      TICK_LEASES_MAX);
     world_tick(&w, 1);
     ck_assert_uint_eq(world_queue(&w)->counts.leased + other->counts.leased, 0);
 }
@@ -431,30 +433,30 @@ START_TEST(a_purge_takes_all_but_dead_letters)
     ck_assert_uint_gt(receive(&w).lease, 0);
     send_text(&w, "waiting", 0);
     send_text(&w, "delayed", 50);
-    struct call *reply = ask(&w, call_about(CALL_PURGE, 2, 0));
+    struct api_request *reply = ask(&w, call_about(API_PURGE, 2, 0));
     ck_assert_uint_eq(reply->code, 0);
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 1);
-    reply = ask(&w, call_about(CALL_PURGE, 2, 0));
+    reply = ask(&w, call_about(API_PURGE, 2, 0));
     ck_assert_uint_eq(reply->code, FAILURE_PURGED);
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
 }
 END_TEST
 
 START_TEST(a_message_that_is_too_long_is_refused_alone_or_with_all)
 {
     set_setting(&w, SETTING_MAX_MESSAGE_BYTES, 1024);
-    for (uint8_t flags = 0; flags <= CALL_IS_WHOLE; flags += CALL_IS_WHOLE) {
-        struct call *call = call_about(CALL_SEND, 1, 2);
-        call->flags = flags;
+    for (uint8_t flags = 0; flags <= API_IS_ATOMIC; flags += API_IS_ATOMIC) {
+        struct api_request *api_request = call_about(API_SEND, 1, 2);
+        api_request->flags = flags;
         for (uint32_t i = 0; i < 2; i++) {
-            fill_send(&call->send[i], "x");
-            call->send[i].counted_bytes = 1024 + i;
+            fill_send(&api_request->send[i], "x");
+            api_request->send[i].counted_bytes = 1024 + i;
         }
-        struct call *reply = ask(&w, call);
+        struct api_request *reply = ask(&w, api_request);
         ck_assert_uint_eq(reply->code, flags == 0 ? 0 : FAILURE_BODY_SIZE);
         ck_assert_uint_eq(reply->results[1].code, FAILURE_BODY_SIZE);
-        parcel_free(&reply->parcel);
+        rpc_free(&reply->rpc);
         ck_assert_uint_eq(world_queue(&w)->counts.messages, 1);
     }
 }
@@ -465,7 +467,7 @@ START_TEST(a_subscriber_that_drops_uses_up_deliveries_too)
     set_setting(&w, SETTING_MAX_DELIVERIES, 1);
     subscribe(&w, 20);
     send_text(&w, "one", 0);
-    world_send(&w, world_request(PARCEL_LOGOUT, 20));
+    world_send(&w, world_request(RPC_LOGOUT, 20));
     world_commit(&w);
     world_drain(&w);
     ck_assert_uint_eq(world_queue(&w)->counts.dead_for[DEAD_ATTEMPTS], 1);

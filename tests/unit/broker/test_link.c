@@ -20,28 +20,27 @@ static struct uuid last_id;  /* in a reply */
 static uint64_t
 number(uint32_t link)
 {
-    return parcel_number(9, link);
+    return rpc_client_id(9, link);
 }
 
 static void
-note(const struct parcel *parcel)
+note(const struct rpc_msg *rpc)
 {
-    uint32_t link = parcel_client(parcel->conn);
-    if (parcel->kind == PARCEL_DELIVERY) {
-        const struct delivery *d = CONTAINER_OF(parcel, struct delivery, parcel);
+    uint32_t link = rpc_client(rpc->conn);
+    if (rpc->kind == RPC_DELIVERY) {
+        const struct delivery *d = CONTAINER_OF(rpc, struct delivery, rpc);
         ids[d->body->data[0]] = d->id;
         bytes_printf(&heard, " %u:%c%u", link, d->body->data[0], d->deliveries);
-    } else if (parcel->kind <= PARCEL_REFUSED) {
-        const struct reply *reply =
-            &CONTAINER_OF(parcel, struct request, parcel)->reply;
+    } else if (rpc->kind <= RPC_REFUSED) {
+        const struct reply *reply = &CONTAINER_OF(rpc, struct request, rpc)->reply;
         last_id = reply->id;
         if (reply->code != 0)
             bytes_printf(&heard, " %u:%u", link, reply->code);
     } else {
         bytes_printf(&heard, " %u:%s", link,
-                     parcel->kind == PARCEL_DRAINED  ? "drained"
-                     : parcel->kind == PARCEL_NOTICE ? "gone"
-                                                     : "closed");
+                     rpc->kind == RPC_DRAINED      ? "drained"
+                     : rpc->kind == RPC_REVOCATION ? "gone"
+                                                   : "closed");
     }
 }
 
@@ -49,14 +48,14 @@ note(const struct parcel *parcel)
 static const char *
 hear(void)
 {
-    struct mail_chain chain = {NULL, NULL};
-    struct parcel *parcel;
+    struct mail_list chain = {NULL, NULL};
+    struct rpc_msg *rpc;
     world_commit(&w);
     ck_assert_pstr_eq(world_check(&w), NULL);
     bytes_clear(&heard);
-    while ((parcel = world_parcel(&w, &chain)) != NULL) {
-        note(parcel);
-        parcel_free(parcel);
+    while ((rpc = world_rpc(&w, &chain)) != NULL) {
+        note(rpc);
+        rpc_free(rpc);
     }
     bytes_put_u16(&heard, 0);
     return (const char *)heard.data + 1;
@@ -65,7 +64,7 @@ hear(void)
 static struct request *
 attaching(uint32_t link, const char *queue)
 {
-    struct request *r = world_request(PARCEL_LOGIN, number(link));
+    struct request *r = world_request(RPC_LOGIN, number(link));
     r->login->role = link == PUBLISHER ? ROLE_PUBLISHER : ROLE_SUBSCRIBER;
     r->login->link.name_size = (uint8_t)strlen(queue);
     memcpy(r->login->link.name, queue, strlen(queue));
@@ -75,7 +74,7 @@ attaching(uint32_t link, const char *queue)
 static void
 credit(uint32_t link, uint64_t limit, uint64_t drain)
 {
-    struct request *r = world_request(PARCEL_CAPACITY, number(link));
+    struct request *r = world_request(RPC_CAPACITY, number(link));
     r->credit = (struct credit_fields){limit, drain};
     world_send(&w, r);
 }
@@ -90,15 +89,15 @@ attach(uint32_t link, uint64_t limit)
 static void
 detach(uint32_t link, uint64_t sent)
 {
-    struct signal *signal = world_signal(PARCEL_CLOSED, number(link));
+    struct signal *signal = world_signal(RPC_CLOSED, number(link));
     signal->frames_sent = sent;
-    broker_handle(w.b, &signal->parcel);
+    broker_handle(w.b, &signal->rpc);
 }
 
 static struct request *
 publishing(struct slice body, const char *dedup)
 {
-    struct request *r = world_request(PARCEL_PUBLISH, number(PUBLISHER));
+    struct request *r = world_request(RPC_PUBLISH, number(PUBLISHER));
     struct publish_parts parts = {.body = body, .dedup = slice_from_text(dedup)};
     r->publish.fields = message_fields_default();
     ck_assert(publish_set_parts(&r->publish, &parts));
@@ -119,7 +118,7 @@ publish(const char *letters, uint32_t ttl_ms)
 static struct request *
 settling(char letter, enum outcome outcome, const char *reason)
 {
-    struct request *r = world_request(PARCEL_SETTLE, number(FIRST));
+    struct request *r = world_request(RPC_SETTLE, number(FIRST));
     r->settle = (struct settle_fields){
         .id = ids[(int)letter], .has_id = true, .outcome = outcome};
     r->settle.reason = reason == NULL ? NULL : world_body(reason, NULL);
@@ -181,9 +180,9 @@ START_TEST(a_drain_waits_for_a_socket_that_is_behind)
     attach(FIRST, 0);
     credit(FIRST, 10, 1);
     ck_assert_str_eq(hear(), "2:a1");
-    struct signal *progress = world_signal(PARCEL_PROGRESS, number(FIRST));
+    struct signal *progress = world_signal(RPC_PROGRESS, number(FIRST));
     progress->bytes_sent = sizeof large;
-    broker_handle(w.b, &progress->parcel);
+    broker_handle(w.b, &progress->rpc);
     ck_assert_str_eq(hear(), "2:b1 2:drained");
 }
 END_TEST
@@ -216,7 +215,7 @@ END_TEST
 START_TEST(what_is_taken_leaves_only_when_it_is_gone_for_good)
 {
     struct request *r = attaching(FIRST, "demo");
-    r->login->link.is_taking = true;
+    r->login->link.is_presettled = true;
     world_send(&w, r);
     publish("a", 0);
     hear();
@@ -255,7 +254,7 @@ START_TEST(a_reason_is_replicated_and_taken_back_with_its_entry)
     world_fail_over(&w);
     hear();
     const struct message *m = queue_message(world_queue(&w), &ids['a']);
-    ck_assert(slice_equal(blob_slice(m->trail->text), slice_from_text("no stock")));
+    ck_assert(slice_equal(blob_slice(m->history->text), slice_from_text("no stock")));
 }
 END_TEST
 
@@ -271,19 +270,19 @@ START_TEST(what_has_outlived_its_ttl_is_given_to_nobody)
 }
 END_TEST
 
-START_TEST(a_sweep_finds_all_that_expired_but_dead_letters)
+START_TEST(a_bulk_finds_all_that_expired_but_dead_letters)
 {
     publish("ab", 100);
     attach(FIRST, 2);
     hear();
     world_send(&w, settling('a', OUTCOME_REJECT, NULL));
-    send_many(&w, 2 * LIMIT_SWEEP_MESSAGES);
-    for (int i = 0; i < 2 * TURN_EXPIRED; i++)
+    send_many(&w, 2 * LIMIT_BULK_MESSAGES);
+    for (int i = 0; i < 2 * TICK_EXPIRED_MAX; i++)
         publish("x", 100);
     for (int secs = 0; secs < 60; secs++)
         world_tick(&w, 1000);
     ck_assert_str_eq(hear(), "2:gone");
-    ck_assert_uint_eq(world_queue(&w)->counts.messages, 2 * LIMIT_SWEEP_MESSAGES + 1);
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 2 * LIMIT_BULK_MESSAGES + 1);
 }
 END_TEST
 
@@ -356,7 +355,7 @@ END_TEST
 
 START_TEST(links_that_end_together_give_back_over_several_turns)
 {
-    enum { LINKS = 3 * TURN_RELEASE / LIMIT_CAPACITY };
+    enum { LINKS = 3 * TICK_RELEASES_MAX / LIMIT_CAPACITY };
     for (int i = 1; i < LINKS * LIMIT_CAPACITY; i++)
         publish("x", 0);
     publish("z", 0);
@@ -368,7 +367,7 @@ START_TEST(links_that_end_together_give_back_over_several_turns)
     for (uint32_t i = 0; i < LINKS; i++)
         detach(FIRST + i, LIMIT_CAPACITY - (i == LINKS - 1));
     for (uint64_t turns = 3; turns-- > 0; world_tick(&w, 1))
-        ck_assert_uint_eq(world_queue(&w)->counts.held, turns * TURN_RELEASE);
+        ck_assert_uint_eq(world_queue(&w)->counts.in_flight, turns * TICK_RELEASES_MAX);
     attach(FIRST, 1);
     ck_assert_str_eq(hear(), "2:z1"); /* it was never sent */
 }
@@ -378,16 +377,16 @@ START_TEST(what_is_taken_needs_room_in_its_queue_until_it_is_sent)
 {
     static const uint8_t large[600000] = {'a'};
     struct request *r = attaching(FIRST, "demo");
-    r->login->link.is_taking = true;
+    r->login->link.is_presettled = true;
     world_send(&w, r);
     credit(FIRST, 10, 0);
     set_setting(&w, SETTING_MAX_MESSAGES_MEMORY, 1u << 20);
     world_send(&w, publishing(slice_of(large, sizeof large), ""));
     world_send(&w, publishing(slice_of(large, sizeof large), ""));
     ck_assert_str_eq(hear(), "2:a1 1:211");
-    struct signal *progress = world_signal(PARCEL_PROGRESS, number(FIRST));
+    struct signal *progress = world_signal(RPC_PROGRESS, number(FIRST));
     progress->bytes_sent = sizeof large;
-    broker_handle(w.b, &progress->parcel);
+    broker_handle(w.b, &progress->rpc);
     world_send(&w, publishing(slice_of(large, sizeof large), ""));
     detach(FIRST, 1);
     world_send(&w, publishing(slice_of(large, sizeof large), ""));
@@ -411,7 +410,7 @@ suite_link(void)
     tcase_add_test(tc, a_release_waits_as_long_as_its_holder_says);
     tcase_add_test(tc, a_reason_is_replicated_and_taken_back_with_its_entry);
     tcase_add_test(tc, what_has_outlived_its_ttl_is_given_to_nobody);
-    tcase_add_test(tc, a_sweep_finds_all_that_expired_but_dead_letters);
+    tcase_add_test(tc, a_bulk_finds_all_that_expired_but_dead_letters);
     tcase_add_test(tc, a_repeated_publish_gets_the_first_id_also_from_a_full_queue);
     tcase_add_test(tc, each_request_of_a_refused_link_is_answered);
     tcase_add_test(tc, a_queue_comes_when_used_and_goes_a_day_after_its_last_use);

@@ -58,12 +58,12 @@ START_TEST(a_password_is_wiped_once_it_is_verified)
 {
     struct request *r = named_login(1);
     world_log_in(&w, r, true);
-    struct mail_chain chain = {NULL, NULL};
-    struct parcel *parcel = world_parcel(&w, &chain);
-    ck_assert_ptr_eq(parcel, &r->parcel);
+    struct mail_list chain = {NULL, NULL};
+    struct rpc_msg *rpc = world_rpc(&w, &chain);
+    ck_assert_ptr_eq(rpc, &r->rpc);
     char zero[LIMIT_PASSWORD_BYTES] = {0};
     ck_assert_int_eq(memcmp(r->login->password, zero, sizeof zero), 0);
-    parcel_free(parcel);
+    rpc_free(rpc);
 }
 END_TEST
 
@@ -73,14 +73,14 @@ START_TEST(verdicts_about_connections_that_are_gone_are_ignored)
     world_send(&w, named_login(2));
     struct verify verify;
     ck_assert(broker_take_verify(w.b, &verify));
-    broker_handle(w.b, &world_signal(PARCEL_CLOSED, 1)->parcel);
-    broker_handle(w.b, &world_signal(PARCEL_CLOSED, 2)->parcel); /* not given yet */
+    broker_handle(w.b, &world_signal(RPC_CLOSED, 1)->rpc);
+    broker_handle(w.b, &world_signal(RPC_CLOSED, 2)->rpc); /* not given yet */
     ck_assert(!broker_take_verify(w.b, &verify));
     broker_verified(w.b, 1, true);
     broker_verified(w.b, 99, false);
     ck_assert_uint_eq(world_drain(&w), 0);
-    broker_handle(w.b, &world_signal(PARCEL_CLOSED, 1)->parcel);
-    broker_handle(w.b, &world_signal(PARCEL_PROGRESS, 1)->parcel);
+    broker_handle(w.b, &world_signal(RPC_CLOSED, 1)->rpc);
+    broker_handle(w.b, &world_signal(RPC_PROGRESS, 1)->rpc);
 }
 END_TEST
 
@@ -94,12 +94,12 @@ START_TEST(a_password_that_nobody_had_time_for_is_refused_and_may_come_again)
     broker_not_verified(w.b, 1);
     ck_assert(!broker_is_verifying(w.b, 1));
     broker_not_verified(w.b, 1); /* once more: ignored */
-    struct mail_chain chain = {NULL, NULL};
-    struct parcel *parcel = world_parcel(&w, &chain);
-    ck_assert_ptr_eq(parcel, &r->parcel);
+    struct mail_list chain = {NULL, NULL};
+    struct rpc_msg *rpc = world_rpc(&w, &chain);
+    ck_assert_ptr_eq(rpc, &r->rpc);
     ck_assert_uint_eq(r->reply.code, FAILURE_LOGINS);
     ck_assert_int_eq(r->reply.after, AFTER_CLOSE);
-    parcel_free(parcel);
+    rpc_free(rpc);
     ck_assert_uint_eq(world_drain(&w), 0);
     world_log_in(&w, named_login(2), true);
     ck_assert(!broker_is_verifying(w.b, 2));
@@ -110,7 +110,7 @@ END_TEST
 START_TEST(a_request_before_the_logins_reply_does_nothing)
 {
     world_send(&w, named_login(1));
-    struct request *r = world_request(PARCEL_PUBLISH, 1);
+    struct request *r = world_request(RPC_PUBLISH, 1);
     r->publish.body = world_body("x", NULL);
     r->publish.fields.durability = 1;
     world_send(&w, r);
@@ -124,10 +124,10 @@ START_TEST(a_second_login_closes)
     world_log_in(&w, named_login(1), true);
     world_drain(&w);
     world_send(&w, named_login(1));
-    struct mail_chain chain = {NULL, NULL};
-    struct parcel *parcel = world_parcel(&w, &chain);
-    ck_assert_int_eq(parcel->kind, PARCEL_CLOSE);
-    parcel_free(parcel);
+    struct mail_list chain = {NULL, NULL};
+    struct rpc_msg *rpc = world_rpc(&w, &chain);
+    ck_assert_int_eq(rpc->kind, RPC_CLOSE);
+    rpc_free(rpc);
 }
 END_TEST
 
@@ -139,12 +139,12 @@ START_TEST(low_codes_are_refused_without_a_look_at_the_password)
         world_send(&w, r);
         struct verify verify;
         ck_assert(!broker_take_verify(w.b, &verify));
-        struct mail_chain chain = {NULL, NULL};
-        struct parcel *parcel = world_parcel(&w, &chain);
-        ck_assert_ptr_eq(parcel, &r->parcel);
+        struct mail_list chain = {NULL, NULL};
+        struct rpc_msg *rpc = world_rpc(&w, &chain);
+        ck_assert_ptr_eq(rpc, &r->rpc);
         ck_assert_uint_eq(r->reply.code, code);
         ck_assert_int_eq(r->reply.after, AFTER_CLOSE);
-        parcel_free(parcel);
+        rpc_free(rpc);
     }
 }
 END_TEST

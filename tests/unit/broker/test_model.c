@@ -22,7 +22,7 @@ run(uint64_t seed, bool is_loud)
         if (fault != NULL)
             ck_abort_msg("seed %llu, event %u: %s", (unsigned long long)seed, i, fault);
         if (i % 1000 == 0) {
-            broker_hold(m.world.b, m.is_held = false);
+            broker_pause_output(m.world.b, m.is_held = false);
             model_settle(&m);
             ck_assert_ptr_null(world_check(&m.world));
         }

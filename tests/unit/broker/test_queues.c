@@ -20,68 +20,69 @@ teardown(void)
     calls_end(&w);
 }
 
-static struct call *
-about(enum call_verb verb, const char *name)
+static struct api_request *
+about(enum api_operation verb, const char *name)
 {
-    struct call *call = call_new(verb, 9, slice_from_text(name), 0);
-    ck_assert_ptr_nonnull(call);
-    return call;
+    struct api_request *api_request =
+        api_request_new(verb, 9, slice_from_text(name), 0);
+    ck_assert_ptr_nonnull(api_request);
+    return api_request;
 }
 
 static void
-name_target(struct call *call, const char *name)
+name_target(struct api_request *api_request, const char *name)
 {
-    call->has_dead_letters_to = true;
-    call->target_size = (uint8_t)strlen(name);
-    memcpy(call->target, name, call->target_size);
+    api_request->has_dead_letter_queue = true;
+    api_request->target_size = (uint8_t)strlen(name);
+    memcpy(api_request->target, name, api_request->target_size);
 }
 
 static unsigned
-code_of(struct call *call)
+code_of(struct api_request *api_request)
 {
-    struct call *reply = ask(&w, call);
+    struct api_request *reply = ask(&w, api_request);
     ck_assert_ptr_nonnull(reply);
     unsigned code = reply->code;
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
     return code;
 }
 
 static unsigned
 create(const char *name, enum setting_id id, uint64_t value)
 {
-    struct call *call = about(CALL_QUEUE_CREATE, name);
-    call->settings[call->setting_count++] =
-        (struct call_setting){.id = id, .value = value};
-    return code_of(call);
+    struct api_request *api_request = about(API_QUEUE_CREATE, name);
+    api_request->settings[api_request->setting_count++] =
+        (struct api_setting){.id = id, .value = value};
+    return code_of(api_request);
 }
 
 START_TEST(a_queue_is_made_once_and_compared_with_what_is_given)
 {
-    struct call *reply = ask(&w, about(CALL_QUEUE_CREATE, "Jobs_1.fifo"));
+    struct api_request *reply = ask(&w, about(API_QUEUE_CREATE, "Jobs_1.fifo"));
     ck_assert_uint_eq(reply->code, 0);
     ck_assert(reply->is_new);
-    parcel_free(&reply->parcel);
-    reply = ask(&w, about(CALL_QUEUE_CREATE, "Jobs_1.fifo"));
+    rpc_free(&reply->rpc);
+    reply = ask(&w, about(API_QUEUE_CREATE, "Jobs_1.fifo"));
     ck_assert_uint_eq(reply->code, 0);
     ck_assert(!reply->is_new);
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
     ck_assert_uint_eq(create("Jobs_1.fifo", SETTING_LEASE_SECS, 30), 0);
     ck_assert_uint_eq(create("Jobs_1.fifo", SETTING_LEASE_SECS, 31),
                       FAILURE_QUEUE_DIFFERS);
     ck_assert_uint_eq(create("other", SETTING_WAIT_SECS, 31), FAILURE_SETTING);
     ck_assert_uint_eq(create("a/b", SETTING_WAIT_SECS, 3), FAILURE_SETTING);
-    struct call *call = about(CALL_QUEUE_CREATE, "Jobs_1.fifo");
-    call->settings[call->setting_count++] = (struct call_setting){
-        .id = SETTING_LEASE_SECS, .value = 31, .is_default = true};
-    ck_assert_uint_eq(code_of(call), 0);
+    struct api_request *api_request = about(API_QUEUE_CREATE, "Jobs_1.fifo");
+    api_request->settings[api_request->setting_count++] =
+        (struct api_setting){.id = SETTING_LEASE_SECS, .value = 31, .is_default = true};
+    ck_assert_uint_eq(code_of(api_request), 0);
 }
 END_TEST
 
 START_TEST(creation_is_rejected_when_the_queue_ids_are_exhausted)
 {
     w.state->next_queue = w.other->next_queue = UINT32_MAX - 1;
-    ck_assert_uint_eq(code_of(about(CALL_QUEUE_CREATE, "last")), 0);
-    ck_assert_uint_eq(code_of(about(CALL_QUEUE_CREATE, "extra")), FAILURE_QUEUES);
+    ck_assert_uint_eq(code_of(about(API_QUEUE_CREATE, "last")), 0);
+    ck_assert_uint_eq(code_of(about(API_QUEUE_CREATE, "extra")), FAILURE_QUEUES);
 }
 END_TEST
 
@@ -89,31 +90,31 @@ START_TEST(what_is_set_is_shown)
 {
     ck_assert_uint_eq(create("dead", SETTING_WAIT_SECS, 3), 0);
     world_tick(&w, 5000);
-    struct call *call = about(CALL_QUEUE_SET, "demo");
-    call->settings[call->setting_count++] =
-        (struct call_setting){.id = SETTING_MAX_DELIVERIES, .value = 3};
-    name_target(call, "dead");
-    ck_assert_uint_eq(code_of(call), 0);
+    struct api_request *api_request = about(API_QUEUE_SET, "demo");
+    api_request->settings[api_request->setting_count++] =
+        (struct api_setting){.id = SETTING_MAX_DELIVERIES, .value = 3};
+    name_target(api_request, "dead");
+    ck_assert_uint_eq(code_of(api_request), 0);
     send_text(&w, "one", 0);
     send_text(&w, "two", 60);
     send_text(&w, "three", 0);
     (void)receive(&w);
-    struct call *reply = ask(&w, about(CALL_QUEUE_GET, "demo"));
-    const struct call_queue *info = reply->info;
+    struct api_request *reply = ask(&w, about(API_QUEUE_GET, "demo"));
+    const struct api_queue *info = reply->info;
     ck_assert_uint_eq(info->settings[SETTING_MAX_DELIVERIES], 3);
-    ck_assert_str_eq(info->dead_letters_to, "dead");
+    ck_assert_str_eq(info->dead_letter_queue, "dead");
     ck_assert_uint_ge(info->changed_ms, info->created_ms + 5000);
     ck_assert_uint_eq(info->waiting, 1);
     ck_assert_uint_eq(info->delayed, 1);
-    ck_assert_uint_eq(info->held, 1);
+    ck_assert_uint_eq(info->in_flight, 1);
     ck_assert_uint_eq(info->dead, 0);
-    parcel_free(&reply->parcel);
-    call = about(CALL_QUEUE_SET, "demo");
-    name_target(call, "");
-    ck_assert_uint_eq(code_of(call), 0);
-    reply = ask(&w, about(CALL_QUEUE_GET, "demo"));
-    ck_assert_str_eq(reply->info->dead_letters_to, "");
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
+    api_request = about(API_QUEUE_SET, "demo");
+    name_target(api_request, "");
+    ck_assert_uint_eq(code_of(api_request), 0);
+    reply = ask(&w, about(API_QUEUE_GET, "demo"));
+    ck_assert_str_eq(reply->info->dead_letter_queue, "");
+    rpc_free(&reply->rpc);
 }
 END_TEST
 
@@ -121,30 +122,30 @@ START_TEST(what_is_not_there_or_does_not_fit_is_refused)
 {
     static const char *const targets[] = {"nowhere", "demo"};
     for (int i = 0; i < 2; i++) {
-        struct call *call = about(CALL_QUEUE_SET, "demo");
-        name_target(call, targets[i]);
-        ck_assert_uint_eq(code_of(call), FAILURE_NO_TARGET);
+        struct api_request *api_request = about(API_QUEUE_SET, "demo");
+        name_target(api_request, targets[i]);
+        ck_assert_uint_eq(code_of(api_request), FAILURE_NO_TARGET);
     }
-    for (int verb = CALL_QUEUE_SET; verb <= CALL_QUEUE_SOURCES; verb++)
-        if (verb != CALL_QUEUE_LIST)
-            ck_assert_uint_eq(code_of(about((enum call_verb)verb, "nowhere")),
+    for (int verb = API_QUEUE_SET; verb <= API_QUEUE_SOURCES; verb++)
+        if (verb != API_QUEUE_LIST)
+            ck_assert_uint_eq(code_of(about((enum api_operation)verb, "nowhere")),
                               FAILURE_NO_QUEUE);
     send_text(&w, "one", 0);
-    struct call *call = about(CALL_QUEUE_SET, "demo");
-    call->settings[call->setting_count++] =
-        (struct call_setting){.id = SETTING_KEY_MODE, .value = KEY_MODE_FAIR};
-    ck_assert_uint_eq(code_of(call), FAILURE_SETTING); /* it is not empty */
-    ck_assert_uint_eq(code_of(about(CALL_QUEUE_DELETE, "demo")), 0);
-    ck_assert_uint_eq(code_of(about(CALL_QUEUE_GET, "demo")), FAILURE_NO_QUEUE);
+    struct api_request *api_request = about(API_QUEUE_SET, "demo");
+    api_request->settings[api_request->setting_count++] =
+        (struct api_setting){.id = SETTING_KEY_MODE, .value = KEY_MODE_FAIR};
+    ck_assert_uint_eq(code_of(api_request), FAILURE_SETTING); /* it is not empty */
+    ck_assert_uint_eq(code_of(about(API_QUEUE_DELETE, "demo")), 0);
+    ck_assert_uint_eq(code_of(about(API_QUEUE_GET, "demo")), FAILURE_NO_QUEUE);
 }
 END_TEST
 
 /* Names with blanks between, and a + when there are more. */
 static void
-assert_listed(struct call *call, const char *wanted)
+assert_listed(struct api_request *api_request, const char *wanted)
 {
     struct bytes out = {0};
-    struct call *reply = ask(&w, call);
+    struct api_request *reply = ask(&w, api_request);
     struct reader r = reader_of(slice_of(reply->names.data, reply->names.size));
     while (reader_left(&r) > 0) {
         uint8_t size = read_u8(&r);
@@ -155,19 +156,19 @@ assert_listed(struct call *call, const char *wanted)
     bytes_put_u8(&out, 0);
     ck_assert_str_eq((const char *)out.data, wanted);
     bytes_fini(&out);
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
 }
 
-static struct call *
+static struct api_request *
 list(const char *prefix, const char *after, uint32_t count)
 {
-    struct call *call = about(CALL_QUEUE_LIST, "");
-    call->prefix_size = (uint8_t)strlen(prefix);
-    memcpy(call->prefix, prefix, call->prefix_size);
-    call->after_size = (uint8_t)strlen(after);
-    memcpy(call->after, after, call->after_size);
-    call->count = count;
-    return call;
+    struct api_request *api_request = about(API_QUEUE_LIST, "");
+    api_request->prefix_size = (uint8_t)strlen(prefix);
+    memcpy(api_request->prefix, prefix, api_request->prefix_size);
+    api_request->after_size = (uint8_t)strlen(after);
+    memcpy(api_request->after, after, api_request->after_size);
+    api_request->count = count;
+    return api_request;
 }
 
 START_TEST(queues_are_listed_by_name_in_pages_to_those_who_may_see_them)
@@ -185,13 +186,13 @@ START_TEST(queues_are_listed_by_name_in_pages_to_those_who_may_see_them)
     assert_listed(list("ab", "B", 1), "ab +");
     assert_listed(list("x", "", 0), "");
     assert_listed(list("a", "b", 0), "");
-    struct call *call = list("", "", 1);
+    struct api_request *api_request = list("", "", 1);
     const char *error;
-    call->viewer = mem_calloc(1, sizeof *call->viewer);
+    api_request->viewer = mem_calloc(1, sizeof *api_request->viewer);
     ck_assert_int_eq(
-        access_rules_parse(slice_from_text("ab*:publish"), call->viewer, &error),
+        access_rules_parse(slice_from_text("ab*:publish"), api_request->viewer, &error),
         ST_OK);
-    assert_listed(call, "ab +");
+    assert_listed(api_request, "ab +");
 }
 END_TEST
 
@@ -199,12 +200,12 @@ START_TEST(a_queue_knows_whose_dead_letters_come_to_it)
 {
     for (int i = 0; i < 3; i++) {
         char name[] = {(char)('a' + i), 0};
-        struct call *call = about(CALL_QUEUE_CREATE, name);
-        name_target(call, i == 1 ? "" : "demo");
-        ck_assert_uint_eq(code_of(call), 0);
+        struct api_request *api_request = about(API_QUEUE_CREATE, name);
+        name_target(api_request, i == 1 ? "" : "demo");
+        ck_assert_uint_eq(code_of(api_request), 0);
     }
-    assert_listed(about(CALL_QUEUE_SOURCES, "demo"), "a c ");
-    assert_listed(about(CALL_QUEUE_SOURCES, "a"), "");
+    assert_listed(about(API_QUEUE_SOURCES, "demo"), "a c ");
+    assert_listed(about(API_QUEUE_SOURCES, "a"), "");
 }
 END_TEST
 

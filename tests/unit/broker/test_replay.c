@@ -14,20 +14,20 @@ setup(void)
 static void
 teardown(void)
 {
-    news_check_image(&n);
+    news_check_snapshot(&n);
     calls_end(&n.w);
 }
 
-static const struct run_spec REPLAY = {.kind = RUN_REPLAY, .from_ms = WORLD_WALL_MS};
-static const struct run_spec REDRIVE = {.kind = RUN_REDRIVE};
+static const struct task_spec REPLAY = {.kind = TASK_REPLAY, .from_ms = WORLD_WALL_MS};
+static const struct task_spec REDRIVE = {.kind = TASK_REDRIVE};
 
 static void
-expect(enum run_state state, uint64_t moved, unsigned failure)
+expect(enum task_state state, uint64_t moved, unsigned failure)
 {
-    const struct queue_run *run = run_by_age(world_queue(&n.w), 0);
-    ck_assert_int_eq(run->state, state);
-    ck_assert_uint_eq(run->moved, moved);
-    ck_assert_uint_eq(run->failure, failure);
+    const struct queue_task *task = task_by_age(world_queue(&n.w), 0);
+    ck_assert_int_eq(task->state, state);
+    ck_assert_uint_eq(task->moved, moved);
+    ck_assert_uint_eq(task->failure, failure);
 }
 
 /* So many are in the archive, and not in the subscription. */
@@ -46,8 +46,8 @@ fail_on(int messages)
 {
     news_pass(&n, 8);
     for (int i = 0; i < 5 * messages; i++) {
-        struct call_handle handle = receive(&n.w);
-        ck_assert_uint_eq(settle_by(&n.w, CALL_EXTEND, &handle, 0, 0), 0);
+        struct api_receipt_handle handle = receive(&n.w);
+        ck_assert_uint_eq(settle_by(&n.w, API_EXTEND, &handle, 0, 0), 0);
     }
 }
 
@@ -61,12 +61,12 @@ START_TEST(P2_a_range_has_its_beginning_and_not_its_end)
 {
     for (int i = 0; i < 5; i++)
         archive(1);
-    struct run_spec spec = {.kind = RUN_REPLAY,
-                            .from_ms = WORLD_WALL_MS + 1,
-                            .before_ms = WORLD_WALL_MS + 3};
+    struct task_spec spec = {.kind = TASK_REPLAY,
+                             .from_ms = WORLD_WALL_MS + 1,
+                             .before_ms = WORLD_WALL_MS + 3};
     ck_assert_uint_eq(news_start(&n, spec), 0);
     ck_assert_str_eq(news_consume(&n), "r2 r3");
-    expect(RUN_FINISHED, 2, 0);
+    expect(TASK_FINISHED, 2, 0);
     spec.from_ms += 3;
     ck_assert_uint_eq(news_start(&n, spec), FAILURE_RANGE);
     spec.from_ms = WORLD_WALL_MS - 8 * 24 * HOUR_MS;
@@ -80,7 +80,7 @@ START_TEST(a_replay_is_rejected_if_its_range_is_reversed_after_clamping)
     n.w.wall_ms += 8 * HOUR_MS; /* cluster time has not followed yet */
     world_tick(&n.w, 1);
     uint64_t now_ms = broker_cluster_time_ms(n.w.b);
-    struct run_spec spec = {.kind = RUN_REPLAY, .from_ms = now_ms + 500};
+    struct task_spec spec = {.kind = TASK_REPLAY, .from_ms = now_ms + 500};
     ck_assert_uint_eq(news_start(&n, spec), FAILURE_RANGE);
     spec.before_ms = now_ms + HOUR_MS;
     ck_assert_uint_eq(news_start(&n, spec), FAILURE_RANGE);
@@ -98,10 +98,10 @@ START_TEST(P4_a_replay_waits_for_a_message_that_is_still_there)
     archive(1);
     ck_assert_uint_eq(news_start(&n, REPLAY), 0);
     news_pass(&n, 50);
-    expect(RUN_RUNNING, 1, 0);
+    expect(TASK_RUNNING, 1, 0);
     ck_assert_uint_eq(n.read_bytes, n.w.archive.size);
     const struct queue *q = world_queue(&n.w);
-    ck_assert_str_eq(broker_run_waits_for(n.w.b, q, run_by_age(q, 0)),
+    ck_assert_str_eq(broker_task_waits_for(n.w.b, q, task_by_age(q, 0)),
                      "a consumer: the next message is still in the subscription");
     ck_assert_str_eq(news_consume(&n), "2 3 r1 r2 r3 r4");
 }
@@ -110,16 +110,15 @@ END_TEST
 START_TEST(an_old_handle_does_not_act_on_the_replayed_copy)
 {
     news_publish_many(&n, 1);
-    struct call_handle old = receive(&n.w);
+    struct api_receipt_handle old = receive(&n.w);
     for (int round = 0; round < 2; round++) {
         ck_assert_uint_eq(delete_message(&n.w, &old), 0);
         ck_assert_uint_eq(news_start(&n, REPLAY), 0);
         news_pass(&n, 8);
-        struct call_handle handle = receive(&n.w);
+        struct api_receipt_handle handle = receive(&n.w);
         ck_assert_uint_eq(delete_message(&n.w, &old), FAILURE_NO_LEASE);
-        ck_assert_uint_eq(
-            settle_by(&n.w, CALL_DELETE, &old, 0, CALL_ACCEPTS_OLD_HANDLE),
-            FAILURE_NO_LEASE);
+        ck_assert_uint_eq(settle_by(&n.w, API_DELETE, &old, 0, API_ACCEPTS_OLD_HANDLE),
+                          FAILURE_NO_LEASE);
         old = handle;
     }
 }
@@ -130,7 +129,7 @@ START_TEST(P5_a_replay_leaves_room_for_new_messages)
     archive(REPLAY_WAITING_MESSAGES + 500);
     ck_assert_uint_eq(news_start(&n, REPLAY), 0);
     news_pass(&n, 50);
-    expect(RUN_RUNNING, REPLAY_WAITING_MESSAGES, 0);
+    expect(TASK_RUNNING, REPLAY_WAITING_MESSAGES, 0);
     news_publish_many(&n, 1);
     ck_assert_uint_eq(world_queue(&n.w)->counts.messages, REPLAY_WAITING_MESSAGES + 1);
 }
@@ -138,17 +137,17 @@ END_TEST
 
 START_TEST(P7_the_next_leader_goes_on_from_what_is_committed)
 {
-    struct run_spec spec = REPLAY;
+    struct task_spec spec = REPLAY;
     spec.rate = 10;
     archive(6);
     ck_assert_uint_eq(news_start(&n, spec), 0);
     for (uint64_t round = 1; round <= 3; round++) {
         news_pass(&n, 3);
-        news_check_image(&n);
+        news_check_snapshot(&n);
         world_tick(&n.w, 100);
-        expect(RUN_RUNNING, round + 1, 0);
+        expect(TASK_RUNNING, round + 1, 0);
         world_fail_over(&n.w);
-        expect(RUN_RUNNING, round, 0);
+        expect(TASK_RUNNING, round, 0);
     }
     ck_assert_str_eq(news_consume(&n), "r1 r2 r3 r4 r5 r6");
 }
@@ -161,9 +160,9 @@ START_TEST(P8_a_time_is_found_without_reading_the_archive_through)
         world_tick(&n.w, HOUR_MS);
     }
     set_setting(&n.w, SETTING_RETENTION_SECS, 60); /* counts from the replay */
-    struct run_spec spec = {.kind = RUN_REPLAY,
-                            .from_ms = WORLD_WALL_MS + 30 * HOUR_MS,
-                            .before_ms = WORLD_WALL_MS + 31 * HOUR_MS};
+    struct task_spec spec = {.kind = TASK_REPLAY,
+                             .from_ms = WORLD_WALL_MS + 30 * HOUR_MS,
+                             .before_ms = WORLD_WALL_MS + 31 * HOUR_MS};
     ck_assert_uint_eq(news_start(&n, spec), 0);
     ck_assert_str_eq(news_consume(&n), "r61 r62");
     ck_assert_uint_le(n.read_bytes, n.w.archive.size / 25);
@@ -172,15 +171,15 @@ END_TEST
 
 START_TEST(P9_a_dry_replay_counts_and_gives_nothing)
 {
-    struct run_spec spec = {.kind = RUN_DRY_REPLAY, .from_ms = WORLD_WALL_MS};
+    struct task_spec spec = {.kind = TASK_DRY_REPLAY, .from_ms = WORLD_WALL_MS};
     archive(3000);
     ck_assert_uint_eq(news_start(&n, spec), 0);
     ck_assert_str_eq(news_consume(&n), "");
-    expect(RUN_FINISHED, 3000, 0);
+    expect(TASK_FINISHED, 3000, 0);
     spec.key = slice_from_text("another");
     ck_assert_uint_eq(news_start(&n, spec), 0);
     news_pass(&n, 8);
-    expect(RUN_FINISHED, 0, 0);
+    expect(TASK_FINISHED, 0, 0);
 }
 END_TEST
 
@@ -204,32 +203,32 @@ START_TEST(S1_a_replay_fails_when_the_archive_cannot_be_read_or_is_dropped)
     archive(3);
     n.is_lost = true;
     ck_assert_uint_eq(news_start(&n, REPLAY), 0);
-    news_pass(&n, RUN_PATIENCE_MS / 100 + 10);
-    expect(RUN_FAILED, 0, FAILURE_ARCHIVE_READ);
+    news_pass(&n, TASK_STALL_TIMEOUT_MS / 100 + 10);
+    expect(TASK_FAILED, 0, FAILURE_ARCHIVE_READ);
     ck_assert_uint_eq(news_start(&n, REPLAY), 0);
-    ck_assert_uint_gt(broker_shed_archives(n.w.b, 1), 0);
+    ck_assert_uint_gt(broker_trim_archives(n.w.b, 1), 0);
     news_pass(&n, 1);
-    expect(RUN_FAILED, 0, FAILURE_ARCHIVE_GONE);
+    expect(TASK_FAILED, 0, FAILURE_ARCHIVE_GONE);
 }
 END_TEST
 
 START_TEST(L2_the_runs_of_a_day_are_counted_whoever_leads)
 {
-    const struct run_spec move = {.kind = RUN_MOVE};
+    const struct task_spec move = {.kind = TASK_MOVE};
     set_setting(&n.w, SETTING_MAX_REPLAYS_PER_DAY, 2);
     set_setting(&n.w, SETTING_MAX_REDRIVES_PER_DAY, 1);
     for (int day = 0; day < 2; day++) {
         ck_assert_uint_eq(news_start(&n, REPLAY), 0);
-        ck_assert_uint_eq(news_start(&n, REPLAY), FAILURE_RUNS);
+        ck_assert_uint_eq(news_start(&n, REPLAY), FAILURE_TASK_RUNNING);
         ck_assert_uint_eq(news_start(&n, REDRIVE), 0);
         news_pass(&n, 1);
         ck_assert_uint_eq(news_start(&n, REPLAY), 0);
-        news_check_image(&n);
+        news_check_snapshot(&n);
         world_fail_over(&n.w);
         news_pass(&n, 1);
         ck_assert_uint_eq(news_start(&n, REPLAY), FAILURE_DAY_LIMIT);
         ck_assert_uint_eq(news_start(&n, REDRIVE), FAILURE_DAY_LIMIT);
-        ck_assert_uint_eq(broker_start_run(n.w.b, news_queue(&n, "demo.dlq"), &move),
+        ck_assert_uint_eq(broker_start_task(n.w.b, news_queue(&n, "demo.dlq"), &move),
                           FAILURE_DAY_LIMIT);
         world_tick(&n.w, 24 * HOUR_MS);
     }
@@ -251,7 +250,7 @@ END_TEST
 
 START_TEST(a_broken_handler_does_not_fill_the_node_with_dead_letters)
 {
-    n.w.b->messages_most = 4 << 20;
+    n.w.b->messages_max = 4 << 20;
     for (int i = 0; i < 12; i++) {
         ck_assert_uint_eq(news_publish(&n, "", "", 600000), 0);
         fail_on((int)world_queue(&n.w)->counts.messages);
@@ -263,14 +262,14 @@ END_TEST
 
 START_TEST(R3_a_redrive_of_some_happens_whole_or_not_at_all)
 {
-    const struct run_spec some = {.kind = RUN_REDRIVE, .most = 2};
+    const struct task_spec some = {.kind = TASK_REDRIVE, .max = 2};
     news_publish_many(&n, 4);
     fail_on(3);
-    ck_assert_uint_eq(broker_start_run(n.w.b, world_queue(&n.w), &some), 0);
+    ck_assert_uint_eq(broker_start_task(n.w.b, world_queue(&n.w), &some), 0);
     world_fail_over(&n.w);
     ck_assert_uint_eq(dead_letters(), 3);
     ck_assert_uint_eq(news_start(&n, some), 0);
-    expect(RUN_FINISHED, 2, 0);
+    expect(TASK_FINISHED, 2, 0);
     ck_assert_uint_eq(dead_letters(), 1);
     ck_assert_str_eq(news_consume(&n), "4 1 2");
 }
@@ -291,12 +290,13 @@ END_TEST
 
 START_TEST(dead_letters_cannot_be_led_back_past_a_pause_or_a_limit)
 {
-    struct call *call = call_new(CALL_QUEUE_SET, 1, slice_from_text("demo.dlq"), 0);
-    call->has_dead_letters_to = true;
-    call->target_size = 4;
-    memcpy(call->target, "demo", call->target_size);
-    ck_assert_uint_eq(ask(&n.w, call)->code, FAILURE_IN_USE);
-    parcel_free(&call->parcel);
+    struct api_request *api_request =
+        api_request_new(API_QUEUE_SET, 1, slice_from_text("demo.dlq"), 0);
+    api_request->has_dead_letter_queue = true;
+    api_request->target_size = 4;
+    memcpy(api_request->target, "demo", api_request->target_size);
+    ck_assert_uint_eq(ask(&n.w, api_request)->code, FAILURE_IN_USE);
+    rpc_free(&api_request->rpc);
 }
 END_TEST
 
@@ -313,19 +313,19 @@ END_TEST
 
 START_TEST(a_redrive_of_some_does_not_search_all_dead_letters_at_once)
 {
-    const struct run_spec some = {
-        .kind = RUN_REDRIVE, .most = 1, .key = slice_from_text("absent")};
-    news_set(&n, "demo.dlq", SETTING_MAX_MESSAGES, 2 * RUN_SOME_LOOKED);
-    while (dead_letters() <= RUN_SOME_LOOKED) {
-        struct call *call =
-            call_new(CALL_SEND, 1, slice_from_text("demo.dlq"), CALL_ENTRIES);
-        for (int i = 0; i < CALL_ENTRIES; i++)
-            fill_send(&call->send[i], "x");
-        broker_handle(n.w.b, &call->parcel);
-        ck_assert_uint_eq(call->results[0].code, 0);
+    const struct task_spec some = {
+        .kind = TASK_REDRIVE, .max = 1, .key = slice_from_text("absent")};
+    news_set(&n, "demo.dlq", SETTING_MAX_MESSAGES, 2 * TASK_SCAN_MAX);
+    while (dead_letters() <= TASK_SCAN_MAX) {
+        struct api_request *api_request =
+            api_request_new(API_SEND, 1, slice_from_text("demo.dlq"), API_ENTRIES);
+        for (int i = 0; i < API_ENTRIES; i++)
+            fill_send(&api_request->send[i], "x");
+        broker_handle(n.w.b, &api_request->rpc);
+        ck_assert_uint_eq(api_request->results[0].code, 0);
     }
     ck_assert_uint_eq(news_start(&n, some), 0);
-    expect(RUN_FAILED, 0, FAILURE_LONG_SEARCH);
+    expect(TASK_FAILED, 0, FAILURE_LONG_SEARCH);
     world_drain(&n.w);
 }
 END_TEST
@@ -336,7 +336,7 @@ START_TEST(a_replay_rests_while_the_broker_is_quiet)
     broker_set_quiet(n.w.b, true);
     ck_assert_uint_eq(news_start(&n, REPLAY), 0);
     news_pass(&n, 50);
-    expect(RUN_RUNNING, 0, 0);
+    expect(TASK_RUNNING, 0, 0);
     broker_set_quiet(n.w.b, false);
     ck_assert_str_eq(news_consume(&n), "r1 r2");
 }
@@ -344,7 +344,7 @@ END_TEST
 
 START_TEST(a_replay_does_not_need_the_segment_behind_its_range)
 {
-    struct run_spec spec = REPLAY;
+    struct task_spec spec = REPLAY;
     spec.before_ms = WORLD_WALL_MS + HOUR_MS;
     archive(2);
     size_t second_segment = n.w.archive.size;
@@ -353,7 +353,7 @@ START_TEST(a_replay_does_not_need_the_segment_behind_its_range)
     n.w.archive.data[second_segment] ^= 0x10;
     ck_assert_uint_eq(news_start(&n, spec), 0);
     ck_assert_str_eq(news_consume(&n), "r1 r2");
-    expect(RUN_FINISHED, 2, 0);
+    expect(TASK_FINISHED, 2, 0);
 }
 END_TEST
 
@@ -368,22 +368,22 @@ START_TEST(waiting_for_room_after_one_failed_read_does_not_fail_a_replay)
     if (_i == 0)
         news_publish_many(&n, 1);
     else
-        broker_set_room(n.w.b, false);
-    news_pass(&n, RUN_PATIENCE_MS / 100 + 10);
-    broker_set_room(n.w.b, true);
+        broker_set_disk_space(n.w.b, false);
+    news_pass(&n, TASK_STALL_TIMEOUT_MS / 100 + 10);
+    broker_set_disk_space(n.w.b, true);
     (void)news_consume(&n);
-    expect(RUN_FINISHED, 1, 0);
+    expect(TASK_FINISHED, 1, 0);
 }
 END_TEST
 
 START_TEST(dry_replays_leave_most_reads_to_those_who_deliver)
 {
-    const struct run_spec dry = {.kind = RUN_DRY_REPLAY, .from_ms = WORLD_WALL_MS};
+    const struct task_spec dry = {.kind = TASK_DRY_REPLAY, .from_ms = WORLD_WALL_MS};
     struct archive_read read;
     archive(1);
     for (char name[] = "dry-a"; name[4] < 'a' + ARCHIVE_READS; name[4]++) {
         ck_assert_uint_eq(news_subscribe(&n, name, (struct filter){"", ""}, 0), 0);
-        ck_assert_uint_eq(broker_start_run(n.w.b, news_queue(&n, name), &dry), 0);
+        ck_assert_uint_eq(broker_start_task(n.w.b, news_queue(&n, name), &dry), 0);
     }
     world_tick(&n.w, 100);
     world_commit(&n.w);

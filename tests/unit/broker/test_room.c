@@ -37,18 +37,18 @@ teardown(void)
 static unsigned
 code_of(struct request *r)
 {
-    struct mail_chain chain = {NULL, NULL};
+    struct mail_list chain = {NULL, NULL};
     unsigned code = 9999;
-    if (r->parcel.kind == PARCEL_LOGIN)
+    if (r->rpc.kind == RPC_LOGIN)
         world_log_in(&w, r, true);
     else
         world_send(&w, r);
     world_commit(&w);
-    struct parcel *parcel;
-    while ((parcel = world_parcel(&w, &chain)) != NULL) {
-        if (parcel == &r->parcel)
+    struct rpc_msg *rpc;
+    while ((rpc = world_rpc(&w, &chain)) != NULL) {
+        if (rpc == &r->rpc)
             code = r->reply.code;
-        parcel_free(parcel);
+        rpc_free(rpc);
     }
     ck_assert_uint_ne(code, 9999);
     return code;
@@ -57,7 +57,7 @@ code_of(struct request *r)
 static struct request *
 publish(uint8_t durability)
 {
-    struct request *r = world_request(PARCEL_PUBLISH, PUBLISHER);
+    struct request *r = world_request(RPC_PUBLISH, PUBLISHER);
     r->publish.body = world_body("x", NULL);
     r->publish.fields = message_fields_default();
     r->publish.fields.durability = durability;
@@ -67,7 +67,7 @@ publish(uint8_t durability)
 static struct request *
 command(enum admin_command which, const struct uuid *id)
 {
-    struct request *r = world_request(PARCEL_ADMIN, ADMIN);
+    struct request *r = world_request(RPC_ADMIN, ADMIN);
     r->admin->command = which;
     if (id != NULL) {
         r->admin->has_id = true;
@@ -84,7 +84,7 @@ messages(void)
 
 START_TEST(what_would_grow_the_log_is_refused_and_stores_nothing)
 {
-    broker_set_room(w.b, false);
+    broker_set_disk_space(w.b, false);
     ck_assert_uint_eq(code_of(publish(1)), 502);
     ck_assert_uint_eq(code_of(publish(2)), 502);
     struct request *r = command(ADMIN_ADDMSG, NULL);
@@ -101,7 +101,7 @@ START_TEST(what_would_grow_the_log_is_refused_and_stores_nothing)
     uint64_t batch;
     world_spec(&spec, "other");
     ck_assert_int_eq(broker_create_queue(w.b, &spec, &batch), ST_FULL);
-    broker_set_room(w.b, true);
+    broker_set_disk_space(w.b, true);
     ck_assert_uint_eq(code_of(publish(1)), 0);
     ck_assert_uint_eq(messages(), 1);
 }
@@ -109,19 +109,19 @@ END_TEST
 
 START_TEST(a_full_queue_is_named_before_a_full_disk)
 {
-    uint64_t *most = &world_queue(&w)->settings[SETTING_MAX_MESSAGES];
-    uint64_t before = *most;
-    *most = 0;
-    broker_set_room(w.b, false);
+    uint64_t *max = &world_queue(&w)->settings[SETTING_MAX_MESSAGES];
+    uint64_t before = *max;
+    *max = 0;
+    broker_set_disk_space(w.b, false);
     ck_assert_uint_eq(code_of(publish(1)), 210);
-    *most = before;
+    *max = before;
 }
 END_TEST
 
 /* It needs no disk. */
 START_TEST(durability_0_goes_on)
 {
-    broker_set_room(w.b, false);
+    broker_set_disk_space(w.b, false);
     ck_assert_uint_eq(code_of(publish(0)), 0);
     ck_assert_uint_eq(messages(), 1);
 }
@@ -133,7 +133,7 @@ START_TEST(what_makes_room_goes_on)
     struct request *r;
     for (int i = 0; i < 4; i++)
         ck_assert_uint_eq(code_of(publish(1)), 0);
-    broker_set_room(w.b, false);
+    broker_set_disk_space(w.b, false);
     r = world_login(&w, SUBSCRIBER, ROLE_SUBSCRIBER);
     r->login->has_capacity = true;
     r->login->capacity = 10;
@@ -144,7 +144,7 @@ START_TEST(what_makes_room_goes_on)
         ids[count++] = CONTAINER_OF(n, struct message, in_ids)->id;
     ck_assert_int_eq(count, 4);
     for (int i = 0; i < 2; i++) {
-        r = world_request(PARCEL_SETTLE, SUBSCRIBER);
+        r = world_request(RPC_SETTLE, SUBSCRIBER);
         r->settle.has_id = true;
         r->settle.id = ids[i];
         r->settle.outcome = i == 0 ? OUTCOME_ACK : OUTCOME_REJECT;
@@ -156,9 +156,9 @@ START_TEST(what_makes_room_goes_on)
     ck_assert_uint_eq(code_of(command(ADMIN_DELDLQMSG, &ids[1])), 0);
     ck_assert_uint_eq(code_of(command(ADMIN_DELMSG, &ids[2])), 0);
     ck_assert_uint_eq(code_of(command(ADMIN_MOVETODLQ, &ids[3])), 0);
-    ck_assert_uint_eq(code_of(world_request(PARCEL_LOGOUT, SUBSCRIBER)), 0);
+    ck_assert_uint_eq(code_of(world_request(RPC_LOGOUT, SUBSCRIBER)), 0);
     ck_assert_uint_eq(messages(), 1); /* the one in the DLQ */
-    broker_set_room(w.b, true);
+    broker_set_disk_space(w.b, true);
     ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &ids[3], &batch),
                      ST_OK);
     world_commit(&w);
@@ -189,7 +189,7 @@ END_TEST
 
 START_TEST(all_queues_together_have_a_limit)
 {
-    w.b->messages_most = 2 * 257;
+    w.b->messages_max = 2 * 257;
     ck_assert_uint_eq(code_of(publish(1)), 0);
     ck_assert_uint_eq(code_of(publish(0)), 0);
     ck_assert_uint_eq(code_of(publish(0)), 501);

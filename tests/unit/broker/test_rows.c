@@ -36,12 +36,12 @@ pass(int periods)
 static uint32_t
 read_today(uint32_t *ret_count)
 {
-    struct history_view *rows = NULL;
+    struct stats_row_view *rows = NULL;
     uint32_t busy = 0;
     uint64_t today = w.b->clock.time_ms / STATS_DAY_MS;
-    ck_assert_int_eq(
-        stats_read(w.b, part_of(world_queue(&w)), false, today, &rows, ret_count),
-        ST_OK);
+    ck_assert_int_eq(stats_read(w.b, leader_queue_of(world_queue(&w)), false, today,
+                                &rows, ret_count),
+                     ST_OK);
     for (uint32_t i = 0; i < *ret_count; i++) {
         busy += rows[i].columns[0] > 0;
         if (i > 0)
@@ -55,19 +55,19 @@ START_TEST(a_queue_that_nobody_uses_stores_one_row_and_shows_them_all)
 {
     uint32_t count = 0;
     pass(20);
-    ck_assert_uint_eq(history_row_count(world_queue(&w)->stats), 1);
+    ck_assert_uint_eq(stats_history_row_count(world_queue(&w)->stats), 1);
     ck_assert_uint_eq(read_today(&count), 0);
     ck_assert_uint_eq(count, 20);
     send_text(&w, "one", 0);
     pass(3);
-    struct call_handle handle = receive(&w);
+    struct api_receipt_handle handle = receive(&w);
     ck_assert_uint_eq(delete_message(&w, &handle), 0);
     pass(7);
-    ck_assert_uint_eq(history_row_count(world_queue(&w)->stats), 5);
+    ck_assert_uint_eq(stats_history_row_count(world_queue(&w)->stats), 5);
     ck_assert_uint_eq(read_today(&count), 3);
     ck_assert_uint_eq(count, 30);
     pass(288); /* yesterday ended so, and today nothing was written */
-    ck_assert_uint_eq(history_row_count(world_queue(&w)->stats), 5);
+    ck_assert_uint_eq(stats_history_row_count(world_queue(&w)->stats), 5);
     ck_assert_uint_eq(read_today(&count), 0);
     ck_assert_uint_eq(count, 30 + 1); /* with that of midnight */
 }
@@ -76,16 +76,16 @@ END_TEST
 START_TEST(a_usage_row_is_no_use_of_its_queue)
 {
     pass(100);
-    uint64_t count = history_row_count(world_queue(&w)->usage);
+    uint64_t count = stats_history_row_count(world_queue(&w)->usage);
     pass(100);
-    ck_assert_uint_eq(history_row_count(world_queue(&w)->usage), count);
+    ck_assert_uint_eq(stats_history_row_count(world_queue(&w)->usage), count);
 }
 END_TEST
 
 START_TEST(rows_of_many_queues_are_made_in_several_turns)
 {
     char name[] = "q000";
-    for (int i = 0; i < 2 * TURN_ROWS; i++) {
+    for (int i = 0; i < 2 * TICK_ROWS_MAX; i++) {
         name[1] = (char)('0' + i / 100);
         name[2] = (char)('0' + i / 10 % 10);
         name[3] = (char)('0' + i % 10);
@@ -97,13 +97,13 @@ START_TEST(rows_of_many_queues_are_made_in_several_turns)
         uint64_t before = rows;
         rows = 0;
         LIST_FOREACH (node, &w.state->queues)
-            rows +=
-                history_row_count(CONTAINER_OF(node, struct queue, in_state)->stats);
-        ck_assert_uint_le(rows - before, TURN_ROWS);
+            rows += stats_history_row_count(
+                CONTAINER_OF(node, struct queue, in_state)->stats);
+        ck_assert_uint_le(rows - before, TICK_ROWS_MAX);
         world_tick(&w, 1);
         world_commit(&w);
     }
-    ck_assert_uint_eq(rows, 2 * TURN_ROWS + 1);
+    ck_assert_uint_eq(rows, 2 * TICK_ROWS_MAX + 1);
 }
 END_TEST
 

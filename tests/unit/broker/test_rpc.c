@@ -10,14 +10,14 @@
 START_TEST(a_request_keeps_its_context_and_its_fields)
 {
     struct slice context = slice_from_text("\"seven\"");
-    struct request *r = request_new(PARCEL_LOGIN, 42, context);
+    struct request *r = request_new(RPC_LOGIN, 42, context);
     ck_assert_ptr_nonnull(r);
-    ck_assert_uint_eq(r->parcel.conn, 42);
-    ck_assert_int_eq(r->parcel.kind, PARCEL_LOGIN);
+    ck_assert_uint_eq(r->rpc.conn, 42);
+    ck_assert_int_eq(r->rpc.kind, RPC_LOGIN);
     ck_assert(slice_equal(slice_of(r->context, r->context_size), context));
     ck_assert_ptr_nonnull(r->login);
     ck_assert_uint_eq(r->code, 0);
-    parcel_free(&r->parcel);
+    rpc_free(&r->rpc);
 }
 END_TEST
 
@@ -25,43 +25,43 @@ START_TEST(a_request_without_memory_is_null_and_leaks_nothing)
 {
     for (uint64_t nth = 1; nth <= 2; nth++) {
         mem_fail_at(nth);
-        ck_assert_ptr_null(request_new(PARCEL_ADMIN, 1, slice_of("", 0)));
+        ck_assert_ptr_null(request_new(RPC_ADMIN, 1, slice_of("", 0)));
         mem_fail_at(0);
     }
-    struct request *r = request_new(PARCEL_ADMIN, 1, slice_of("", 0));
+    struct request *r = request_new(RPC_ADMIN, 1, slice_of("", 0));
     ck_assert_ptr_nonnull(r);
-    parcel_free(&r->parcel);
+    rpc_free(&r->rpc);
 }
 END_TEST
 
-START_TEST(a_parcel_gives_its_bodies_back)
+START_TEST(a_rpc_gives_its_bodies_back)
 {
     struct blob *body = blob_copy(slice_from_text("hello"));
-    static const enum parcel_kind kinds[] = {PARCEL_LOGIN, PARCEL_PUBLISH, PARCEL_ADMIN,
-                                             PARCEL_SETTLE};
+    static const enum rpc_kind kinds[] = {RPC_LOGIN, RPC_PUBLISH, RPC_ADMIN,
+                                          RPC_SETTLE};
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         struct request *r = request_new(kinds[i], 1, slice_of("", 0));
         ck_assert_ptr_nonnull(r);
-        if (kinds[i] == PARCEL_LOGIN)
+        if (kinds[i] == RPC_LOGIN)
             r->login->publish.body = blob_get(body);
-        if (kinds[i] == PARCEL_PUBLISH)
+        if (kinds[i] == RPC_PUBLISH)
             r->publish.body = blob_get(body);
-        if (kinds[i] == PARCEL_ADMIN)
+        if (kinds[i] == RPC_ADMIN)
             r->admin->publish.body = blob_get(body);
         r->reply.shape = REPLY_MESSAGE;
         r->reply.rows = mem_calloc(1, sizeof *r->reply.rows);
         r->reply.rows->body = blob_get(body);
         r->reply.history = mem_calloc(2, sizeof *r->reply.history);
         r->reply.config = mem_calloc(2, sizeof *r->reply.config);
-        parcel_free(&r->parcel);
+        rpc_free(&r->rpc);
     }
     struct delivery *d = mem_calloc(1, sizeof *d);
-    d->parcel.kind = PARCEL_DELIVERY;
+    d->rpc.kind = RPC_DELIVERY;
     d->body = blob_get(body);
-    parcel_free(&d->parcel);
+    rpc_free(&d->rpc);
     ck_assert_uint_eq(atomic_load(&body->refs), 1);
     blob_put(body);
-    parcel_free(NULL);
+    rpc_free(NULL);
 }
 END_TEST
 
@@ -81,13 +81,13 @@ START_TEST(a_failure_has_one_number_a_kind_and_a_text)
 END_TEST
 
 Suite *
-suite_parcel(void)
+suite_rpc(void)
 {
     Suite *suite = suite_create("parcel");
     TCase *tc = tcase_create("parcel");
     tcase_add_test(tc, a_request_keeps_its_context_and_its_fields);
     tcase_add_test(tc, a_request_without_memory_is_null_and_leaks_nothing);
-    tcase_add_test(tc, a_parcel_gives_its_bodies_back);
+    tcase_add_test(tc, a_rpc_gives_its_bodies_back);
     tcase_add_test(tc, a_failure_has_one_number_a_kind_and_a_text);
     suite_add_tcase(suite, tc);
     return suite;

@@ -23,8 +23,8 @@ teardown(void)
 static void
 send_with_attributes(const char *text, const char *key, const char *attributes)
 {
-    struct call *call = call_about(CALL_SEND, 1, 1);
-    struct call_send *send = &call->send[0];
+    struct api_request *api_request = call_about(API_SEND, 1, 1);
+    struct api_send *send = &api_request->send[0];
     char behind[64];
     (void)snprintf(behind, sizeof behind, "%s%s", key, attributes);
     send->publish.body = world_body(text, behind);
@@ -32,17 +32,17 @@ send_with_attributes(const char *text, const char *key, const char *attributes)
     send->publish.fields.key_size = (uint8_t)strlen(key);
     send->attributes_size = (uint32_t)strlen(attributes);
     send->attributes_kind = ATTRIBUTES_SQS;
-    struct call *reply = ask(&w, call);
+    struct api_request *reply = ask(&w, api_request);
     ck_assert_uint_eq(reply->code + reply->results[0].code, 0);
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
 }
 
 static void
 check_received(const char *text, const char *key, const char *attributes)
 {
-    struct call *reply = ask(&w, call_about(CALL_RECEIVE, 2, 1));
+    struct api_request *reply = ask(&w, call_about(API_RECEIVE, 2, 1));
     ck_assert_uint_eq(reply->message_count, 1);
-    const struct call_message *m = &reply->messages[0];
+    const struct api_message *m = &reply->messages[0];
     const uint8_t *at = m->body->data;
     ck_assert(slice_equal(slice_of(at, m->fields.body_size), slice_from_text(text)));
     at += m->fields.body_size;
@@ -52,7 +52,7 @@ check_received(const char *text, const char *key, const char *attributes)
                           slice_from_text(attributes)));
     ck_assert_uint_eq(m->fields.attributes_kind,
                       attributes[0] == '\0' ? ATTRIBUTES_NONE : ATTRIBUTES_SQS);
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
 }
 
 START_TEST(attributes_come_back_as_they_were_also_from_the_next_leader)
@@ -74,8 +74,8 @@ END_TEST
 START_TEST(fields_that_are_wrong_are_refused)
 {
     for (int i = 0; i < 5; i++) {
-        struct call *call = call_about(CALL_SEND, 1, 1);
-        struct call_send *send = &call->send[0];
+        struct api_request *api_request = call_about(API_SEND, 1, 1);
+        struct api_send *send = &api_request->send[0];
         fill_send(send, "one");
         if (i == 0)
             send->publish.fields.type = 0;
@@ -88,9 +88,9 @@ START_TEST(fields_that_are_wrong_are_refused)
         else
             send->publish.fields.delay_secs = LIMIT_SCHEDULE_SECS + 1;
         send->has_delay = true;
-        struct call *reply = ask(&w, call);
+        struct api_request *reply = ask(&w, api_request);
         ck_assert_uint_eq(reply->results[0].code, FAILURE_INTERNAL);
-        parcel_free(&reply->parcel);
+        rpc_free(&reply->rpc);
     }
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 0);
 }
@@ -100,16 +100,16 @@ END_TEST
 static struct uuid
 send_again(const char *text, const char *dedup)
 {
-    struct call *call = call_about(CALL_SEND, 1, 1);
-    struct call_send *send = &call->send[0];
+    struct api_request *api_request = call_about(API_SEND, 1, 1);
+    struct api_send *send = &api_request->send[0];
     fill_send(send, text);
     send->dedup_size = (uint8_t)strlen(dedup);
     memcpy(send->dedup, dedup, send->dedup_size);
-    struct call *reply = ask(&w, call);
+    struct api_request *reply = ask(&w, api_request);
     ck_assert_uint_eq(reply->code, 0);
     struct uuid id = reply->results[0].id;
     ck_assert_uint_eq(reply->results[0].sequence, uuid7_sequence(&id));
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
     return id;
 }
 
@@ -124,7 +124,7 @@ START_TEST(a_message_that_is_sent_again_is_the_same_one)
     ck_assert(IS_SAME(first, again));
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 2);
     /* Also when it is gone, the queue is full, and another node leads. */
-    struct call_handle handle = receive(&w);
+    struct api_receipt_handle handle = receive(&w);
     ck_assert_uint_eq(delete_message(&w, &handle), 0);
     set_setting(&w, SETTING_MAX_MESSAGES, 1);
     again = send_again("one", "a");
@@ -157,11 +157,11 @@ END_TEST
 
 START_TEST(what_was_not_committed_is_not_known_to_the_next_leader)
 {
-    struct call *call = call_about(CALL_SEND, 1, 1);
-    fill_send(&call->send[0], "one");
-    call->send[0].dedup_size = 1;
-    call->send[0].dedup[0] = 'a';
-    broker_handle(w.b, &call->parcel);
+    struct api_request *api_request = call_about(API_SEND, 1, 1);
+    fill_send(&api_request->send[0], "one");
+    api_request->send[0].dedup_size = 1;
+    api_request->send[0].dedup[0] = 'a';
+    broker_handle(w.b, &api_request->rpc);
     ck_assert_uint_eq(world_queue(&w)->dedups.count, 1);
     world_fail_over(&w);
     ck_assert_uint_eq(world_queue(&w)->dedups.count, 0);
@@ -173,9 +173,9 @@ END_TEST
 START_TEST(a_purge_forgets_dedupids)
 {
     struct uuid first = send_again("one", "a");
-    struct call *reply = ask(&w, call_about(CALL_PURGE, 1, 0));
+    struct api_request *reply = ask(&w, call_about(API_PURGE, 1, 0));
     ck_assert_uint_eq(reply->code, 0);
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
     struct uuid again = send_again("one", "a");
     ck_assert(!IS_SAME(first, again));
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 1);
@@ -194,15 +194,15 @@ END_TEST
 START_TEST(an_id_made_of_the_body_needs_a_queue_that_takes_it)
 {
     for (unsigned takes = 0; takes < 2; takes++) {
-        struct call *call = call_about(CALL_SEND, 1, 1);
-        fill_send(&call->send[0], "one");
-        call->send[0].dedup_size = 1;
-        call->send[0].dedup[0] = 'a';
-        call->send[0].is_body_dedup = true;
+        struct api_request *api_request = call_about(API_SEND, 1, 1);
+        fill_send(&api_request->send[0], "one");
+        api_request->send[0].dedup_size = 1;
+        api_request->send[0].dedup[0] = 'a';
+        api_request->send[0].is_body_dedup = true;
         set_setting(&w, SETTING_CONTENT_DEDUP, takes);
-        struct call *reply = ask(&w, call);
+        struct api_request *reply = ask(&w, api_request);
         ck_assert_uint_eq(reply->results[0].code, takes ? 0 : FAILURE_NO_DEDUP);
-        parcel_free(&reply->parcel);
+        rpc_free(&reply->rpc);
     }
 }
 END_TEST
@@ -217,7 +217,7 @@ START_TEST(an_expired_message_is_given_to_nobody_and_goes)
     world_tick(&w, 30000);
     struct uuid young = send_text(&w, "young", 0);
     world_tick(&w, 30001);
-    struct call_handle handle = receive(&w);
+    struct api_receipt_handle handle = receive(&w);
     ck_assert(IS_SAME(handle.id, young));
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 1);
     /* Nobody asks. */
@@ -230,23 +230,23 @@ END_TEST
 START_TEST(who_waits_behind_many_expired_ones_gets_the_first_that_is_not)
 {
     set_setting(&w, SETTING_RETENTION_SECS, 60);
-    send_many(&w, 2 * LIMIT_SWEEP_MESSAGES + CALL_ENTRIES);
+    send_many(&w, 2 * LIMIT_BULK_MESSAGES + API_ENTRIES);
     world_tick(&w, 59000);
     struct uuid young = send_text(&w, "young", 0);
     world_tick(&w, 1100); /* ids of so many at once run ahead of the time */
-    struct call *call = call_about(CALL_RECEIVE, 2, 10);
-    call->has_wait = true;
-    call->wait_secs = 20;
-    ck_assert_ptr_null(ask(&w, call)); /* there are more than one sweep takes */
+    struct api_request *api_request = call_about(API_RECEIVE, 2, 10);
+    api_request->has_wait = true;
+    api_request->wait_secs = 20;
+    ck_assert_ptr_null(ask(&w, api_request)); /* there are more than one sweep takes */
     world_tick(&w, 1);
-    ck_assert_ptr_null(answered(&w));
+    ck_assert_ptr_null(replied(&w));
     world_tick(&w, 1);
-    struct call *reply = answered(&w);
+    struct api_request *reply = replied(&w);
     ck_assert_ptr_nonnull(reply);
     ck_assert_uint_eq(reply->message_count, 1);
     ck_assert(IS_SAME(reply->messages[0].handle.id, young));
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 1);
-    parcel_free(&reply->parcel);
+    rpc_free(&reply->rpc);
 }
 END_TEST
 
@@ -261,7 +261,7 @@ START_TEST(a_subscriber_is_not_given_what_is_expired)
     subscribe(&w, 5);
     world_tick(&w, 1);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 1);
-    ck_assert_uint_eq(world_queue(&w)->counts.held, 1);
+    ck_assert_uint_eq(world_queue(&w)->counts.in_flight, 1);
 }
 END_TEST
 
@@ -274,16 +274,16 @@ START_TEST(an_expired_message_is_gone_for_every_call_at_once)
     send_text(&w, "held", 0);
     send_text(&w, "waits", 0);
     world_tick(&w, 59000);
-    struct call_handle handle = receive(&w);
+    struct api_receipt_handle handle = receive(&w);
     world_tick(&w, 1100);
     if (_i == 0) {
         ck_assert_uint_eq(receive(&w).lease, 0);
     } else if (_i == 1) {
         ck_assert_uint_eq(delete_message(&w, &handle), FAILURE_GONE);
     } else {
-        struct call *reply = ask(&w, call_about(CALL_QUEUE_GET, 1, 0));
-        ck_assert_uint_eq(reply->info->waiting + reply->info->held, 0);
-        parcel_free(&reply->parcel);
+        struct api_request *reply = ask(&w, call_about(API_QUEUE_GET, 1, 0));
+        ck_assert_uint_eq(reply->info->waiting + reply->info->in_flight, 0);
+        rpc_free(&reply->rpc);
     }
 }
 END_TEST
@@ -292,7 +292,7 @@ START_TEST(a_lease_of_no_time_is_over_for_the_next_call)
 {
     set_setting(&w, SETTING_LEASE_SECS, 0);
     send_text(&w, "one", 0);
-    parcel_free(&ask(&w, call_about(CALL_RECEIVE, 2, 1))->parcel);
+    rpc_free(&ask(&w, call_about(API_RECEIVE, 2, 1))->rpc);
     ck_assert_uint_eq(receive(&w).lease, 2);
 }
 END_TEST

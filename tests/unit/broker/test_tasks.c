@@ -11,10 +11,10 @@ named(struct world *w, const char *name)
     return state_queue_by_name(w->state, slice_from_text(name));
 }
 
-static const struct queue_run *
+static const struct queue_task *
 newest(struct world *w, const char *name)
 {
-    return run_by_age(named(w, name), 0);
+    return task_by_age(named(w, name), 0);
 }
 
 static void
@@ -30,19 +30,19 @@ pass(struct world *w, int turns, uint64_t each_ms)
 static void
 kill_next(struct world *w)
 {
-    struct call_handle handle = receive(w);
-    ck_assert_uint_eq(settle_by(w, CALL_EXTEND, &handle, 0, 0), 0);
+    struct api_receipt_handle handle = receive(w);
+    ck_assert_uint_eq(settle_by(w, API_EXTEND, &handle, 0, 0), 0);
 }
 
 /* "demo" has had so many dead letters; for a move they wait in "dlq". */
 static void
-begin(struct world *w, enum run_kind kind, int dead)
+begin(struct world *w, enum task_kind kind, int dead)
 {
     calls_begin(w);
     create_queue(w, "dlq");
     set_setting(w, SETTING_MAX_DELIVERIES, 1);
-    if (kind == RUN_MOVE)
-        set_setting(w, SETTING_DEAD_LETTERS_TO, named(w, "dlq")->number);
+    if (kind == TASK_MOVE)
+        set_setting(w, SETTING_DEAD_LETTER_QUEUE, named(w, "dlq")->number);
     for (; dead > 0; dead--) {
         send_text(w, "poison", 0);
         kill_next(w);
@@ -52,14 +52,14 @@ begin(struct world *w, enum run_kind kind, int dead)
 static const char *
 source(int kind)
 {
-    return kind == RUN_MOVE ? "dlq" : "demo";
+    return kind == TASK_MOVE ? "dlq" : "demo";
 }
 
 static unsigned
-start(struct world *w, enum run_kind kind, uint32_t rate)
+start(struct world *w, enum task_kind kind, uint32_t rate)
 {
-    struct run_spec spec = {.kind = kind, .rate = rate};
-    unsigned code = broker_start_run(w->b, named(w, source((int)kind)), &spec);
+    struct task_spec spec = {.kind = kind, .rate = rate};
+    unsigned code = broker_start_task(w->b, named(w, source((int)kind)), &spec);
     world_commit(w);
     return code;
 }
@@ -67,12 +67,12 @@ start(struct world *w, enum run_kind kind, uint32_t rate)
 static unsigned
 move_demo(struct world *w, const char *target)
 {
-    struct run_spec spec = {.kind = RUN_MOVE, .target = slice_from_text(target)};
-    return broker_start_run(w->b, world_queue(w), &spec);
+    struct task_spec spec = {.kind = TASK_MOVE, .target = slice_from_text(target)};
+    return broker_start_task(w->b, world_queue(w), &spec);
 }
 
 static void
-expect(struct world *w, const char *name, enum run_state state, uint64_t moved)
+expect(struct world *w, const char *name, enum task_state state, uint64_t moved)
 {
     ck_assert_int_eq(newest(w, name)->state, state);
     ck_assert_uint_eq(newest(w, name)->moved, moved);
@@ -81,21 +81,21 @@ expect(struct world *w, const char *name, enum run_state state, uint64_t moved)
 START_TEST(a_waiting_consumer_gets_what_comes_back_with_all_its_deliveries)
 {
     struct world w;
-    begin(&w, (enum run_kind)_i, 0);
+    begin(&w, (enum task_kind)_i, 0);
     struct uuid id = send_text(&w, "poison", 0);
     kill_next(&w);
-    struct call *poll = call_about(CALL_RECEIVE, 7, 1);
+    struct api_request *poll = call_about(API_RECEIVE, 7, 1);
     poll->has_wait = true;
     poll->wait_secs = 20;
     ck_assert_ptr_null(ask(&w, poll));
-    ck_assert_uint_eq(start(&w, (enum run_kind)_i, 0), 0);
+    ck_assert_uint_eq(start(&w, (enum task_kind)_i, 0), 0);
     pass(&w, 2, 1);
-    expect(&w, source(_i), RUN_FINISHED, 1);
-    ck_assert_ptr_eq(answered(&w), poll);
+    expect(&w, source(_i), TASK_FINISHED, 1);
+    ck_assert_ptr_eq(replied(&w), poll);
     ck_assert_int_eq(uuid_compare(&poll->messages[0].handle.id, &id), 0);
     ck_assert_uint_eq(poll->messages[0].deliveries, 1);
-    ck_assert_str_eq(poll->messages[0].origin, "");
-    parcel_free(&poll->parcel);
+    ck_assert_str_eq(poll->messages[0].source_queue, "");
+    rpc_free(&poll->rpc);
     calls_end(&w);
 }
 END_TEST
@@ -103,18 +103,18 @@ END_TEST
 START_TEST(a_run_keeps_its_rate_and_can_be_cancelled)
 {
     struct world w;
-    begin(&w, (enum run_kind)_i, 40);
-    ck_assert_uint_eq(start(&w, (enum run_kind)_i, 15), 0);
-    ck_assert_uint_eq(start(&w, (enum run_kind)_i, 0), FAILURE_RUNS);
+    begin(&w, (enum task_kind)_i, 40);
+    ck_assert_uint_eq(start(&w, (enum task_kind)_i, 15), 0);
+    ck_assert_uint_eq(start(&w, (enum task_kind)_i, 0), FAILURE_TASK_RUNNING);
     pass(&w, 2020, 1);
-    expect(&w, source(_i), RUN_RUNNING, 30);
+    expect(&w, source(_i), TASK_RUNNING, 30);
     ck_assert_uint_eq(newest(&w, source(_i))->total, 40);
     struct uuid id = newest(&w, source(_i))->id;
-    ck_assert_uint_eq(broker_cancel_run(w.b, named(&w, source(_i)), &id), 0);
-    ck_assert_uint_eq(broker_cancel_run(w.b, named(&w, source(_i)), &id),
-                      FAILURE_NO_RUN);
+    ck_assert_uint_eq(broker_cancel_task(w.b, named(&w, source(_i)), &id), 0);
+    ck_assert_uint_eq(broker_cancel_task(w.b, named(&w, source(_i)), &id),
+                      FAILURE_NO_TASK);
     pass(&w, 5, 1000);
-    expect(&w, source(_i), RUN_CANCELLED, 30);
+    expect(&w, source(_i), TASK_CANCELLED, 30);
     ck_assert_uint_eq(world_queue(&w)->waiting.count, 30);
     calls_end(&w);
 }
@@ -123,16 +123,16 @@ END_TEST
 START_TEST(the_next_leader_goes_on_and_leaves_what_died_meanwhile)
 {
     struct world w;
-    begin(&w, (enum run_kind)_i, 3);
-    ck_assert_uint_eq(start(&w, (enum run_kind)_i, 1), 0);
+    begin(&w, (enum task_kind)_i, 3);
+    ck_assert_uint_eq(start(&w, (enum task_kind)_i, 1), 0);
     pass(&w, 1, 1000);
     kill_next(&w);
     world_tick(&w, 1000); /* a step that is not committed */
-    expect(&w, source(_i), RUN_RUNNING, 2);
+    expect(&w, source(_i), TASK_RUNNING, 2);
     world_fail_over(&w);
-    expect(&w, source(_i), RUN_RUNNING, 1);
+    expect(&w, source(_i), TASK_RUNNING, 1);
     pass(&w, 5, 1000);
-    expect(&w, source(_i), RUN_FINISHED, 3);
+    expect(&w, source(_i), TASK_FINISHED, 3);
     ck_assert_uint_eq(world_queue(&w)->waiting.count, 2);
     calls_end(&w);
 }
@@ -141,14 +141,14 @@ END_TEST
 START_TEST(a_step_waits_for_the_commit_of_the_one_before)
 {
     struct world w;
-    begin(&w, RUN_MOVE, 0);
+    begin(&w, TASK_MOVE, 0);
     send_many(&w, 2400);
     ck_assert_uint_eq(move_demo(&w, "dlq"), 0);
     for (int i = 0; i < 5; i++)
         world_tick(&w, 10);
-    expect(&w, "demo", RUN_RUNNING, RUN_STEP_MESSAGES);
+    expect(&w, "demo", TASK_RUNNING, TASK_STEP_MESSAGES);
     pass(&w, 3, 10);
-    expect(&w, "demo", RUN_FINISHED, 2400);
+    expect(&w, "demo", TASK_FINISHED, 2400);
     calls_end(&w);
 }
 END_TEST
@@ -156,7 +156,7 @@ END_TEST
 START_TEST(what_is_held_delayed_or_only_in_memory_stays)
 {
     struct world w;
-    begin(&w, RUN_MOVE, 0);
+    begin(&w, TASK_MOVE, 0);
     send_text(&w, "held", 0);
     receive(&w);
     send_text(&w, "delayed", 5);
@@ -165,7 +165,7 @@ START_TEST(what_is_held_delayed_or_only_in_memory_stays)
     send_text(&w, "volatile", 0);
     ck_assert_uint_eq(move_demo(&w, "dlq"), 0);
     pass(&w, 1, 1);
-    expect(&w, "demo", RUN_FINISHED, 1);
+    expect(&w, "demo", TASK_FINISHED, 1);
     ck_assert_ptr_nonnull(queue_message(named(&w, "dlq"), &id));
     calls_end(&w);
 }
@@ -174,19 +174,19 @@ END_TEST
 START_TEST(a_run_waits_for_room_and_fails_in_the_end)
 {
     struct world w;
-    begin(&w, RUN_MOVE, 3);
+    begin(&w, TASK_MOVE, 3);
     set_setting(&w, SETTING_MAX_MESSAGES, 1);
-    ck_assert_uint_eq(start(&w, RUN_MOVE, 0), 0);
+    ck_assert_uint_eq(start(&w, TASK_MOVE, 0), 0);
     pass(&w, 5, 1000);
-    expect(&w, "dlq", RUN_RUNNING, 1);
-    struct call_handle handle = receive(&w);
+    expect(&w, "dlq", TASK_RUNNING, 1);
+    struct api_receipt_handle handle = receive(&w);
     ck_assert_uint_eq(delete_message(&w, &handle), 0);
-    broker_set_room(w.b, false);
+    broker_set_disk_space(w.b, false);
     pass(&w, 5, 1000);
-    expect(&w, "dlq", RUN_RUNNING, 1);
-    broker_set_room(w.b, true);
-    pass(&w, 2, RUN_PATIENCE_MS);
-    expect(&w, "dlq", RUN_FAILED, 2);
+    expect(&w, "dlq", TASK_RUNNING, 1);
+    broker_set_disk_space(w.b, true);
+    pass(&w, 2, TASK_STALL_TIMEOUT_MS);
+    expect(&w, "dlq", TASK_FAILED, 2);
     ck_assert_uint_eq(newest(&w, "dlq")->failure, FAILURE_TARGET_FULL);
     calls_end(&w);
 }
@@ -196,54 +196,54 @@ START_TEST(a_run_fails_when_messages_have_nowhere_to_go)
 {
     struct world w;
     uint64_t batch;
-    begin(&w, RUN_MOVE, 1);
+    begin(&w, TASK_MOVE, 1);
     send_text(&w, "never died", 0);
     ck_assert_uint_eq(move_demo(&w, "none"), FAILURE_NO_TARGET);
     ck_assert_uint_eq(move_demo(&w, "demo"), FAILURE_NO_TARGET);
     ck_assert_uint_eq(move_demo(&w, ""), 0);
     pass(&w, 1, 1);
-    ck_assert_uint_eq(newest(&w, "demo")->failure, FAILURE_NO_ORIGIN);
+    ck_assert_uint_eq(newest(&w, "demo")->failure, FAILURE_NO_SOURCE_QUEUE);
     ck_assert_uint_eq(move_demo(&w, "dlq"), 0);
-    ck_assert_uint_eq(start(&w, RUN_MOVE, 1), 0); /* goes with its queue */
+    ck_assert_uint_eq(start(&w, TASK_MOVE, 1), 0); /* goes with its queue */
     ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("dlq"), &batch), ST_OK);
     create_queue(&w, "dlq"); /* another one */
     pass(&w, 2, 1000);
-    expect(&w, "demo", RUN_FAILED, 0);
+    expect(&w, "demo", TASK_FAILED, 0);
     ck_assert_uint_eq(newest(&w, "demo")->failure, FAILURE_NO_TARGET);
     calls_end(&w);
 }
 END_TEST
 
 static struct state *
-through_image(struct state *s)
+through_snapshot(struct state *s)
 {
-    struct image_loader *loader = image_loader_new();
-    struct image *image = image_begin(s);
-    image_step(image, UINT32_MAX);
-    struct blob *whole = image_next(image);
-    ck_assert_int_eq(image_loader_feed(loader, blob_slice(whole)), ST_OK);
-    ck_assert_int_eq(image_loader_finish(loader, &s), ST_OK);
-    blob_put(whole);
-    image_end(image);
+    struct snapshot_loader *loader = snapshot_loader_new();
+    struct snapshot *snapshot = snapshot_begin(s);
+    snapshot_step(snapshot, UINT32_MAX);
+    struct blob *complete = snapshot_next(snapshot);
+    ck_assert_int_eq(snapshot_loader_feed(loader, blob_slice(complete)), ST_OK);
+    ck_assert_int_eq(snapshot_loader_finish(loader, &s), ST_OK);
+    blob_put(complete);
+    snapshot_end(snapshot);
     return s;
 }
 
-START_TEST(the_last_runs_and_the_running_one_are_kept_also_in_an_image)
+START_TEST(the_last_runs_and_the_running_one_are_kept_also_in_an_snapshot)
 {
     struct world w;
-    begin(&w, RUN_REDRIVE, 2);
-    ck_assert_uint_eq(start(&w, RUN_REDRIVE, 1), 0);
-    for (int i = 0; i < 2 * RUNS_KEPT; i++) {
+    begin(&w, TASK_REDRIVE, 2);
+    ck_assert_uint_eq(start(&w, TASK_REDRIVE, 1), 0);
+    for (int i = 0; i < 2 * TASKS_RETAINED; i++) {
         ck_assert_uint_eq(move_demo(&w, "dlq"), 0);
         pass(&w, 1, 1);
     }
-    struct state *loaded = through_image(w.other);
+    struct state *loaded = through_snapshot(w.other);
     state_free(w.other);
     w.other = loaded;
     world_fail_over(&w);
     pass(&w, 3, 1000);
-    ck_assert_uint_eq(run_by_age(world_queue(&w), RUNS_KEPT - 1)->moved, 2);
-    ck_assert_ptr_null(run_by_age(world_queue(&w), RUNS_KEPT));
+    ck_assert_uint_eq(task_by_age(world_queue(&w), TASKS_RETAINED - 1)->moved, 2);
+    ck_assert_ptr_null(task_by_age(world_queue(&w), TASKS_RETAINED));
     ck_assert_str_eq(newest(&w, "demo")->target_name, "dlq");
     calls_end(&w);
 }
@@ -252,29 +252,30 @@ END_TEST
 START_TEST(calls_start_list_and_cancel_moves_of_dead_letter_queues)
 {
     struct world w;
-    begin(&w, RUN_MOVE, 1);
-    struct call *refused = ask(&w, call_about(CALL_MOVE_START, 1, 0));
+    begin(&w, TASK_MOVE, 1);
+    struct api_request *refused = ask(&w, call_about(API_MOVE_START, 1, 0));
     ck_assert_uint_eq(refused->code, FAILURE_NO_SOURCE);
-    parcel_free(&refused->parcel);
+    rpc_free(&refused->rpc);
     static const struct {
-        enum call_verb verb;
+        enum api_operation verb;
         uint32_t count;
-        enum run_state state;
+        enum task_state state;
     } steps[] = {
-        {CALL_MOVE_START, 1, RUN_RUNNING},
-        {CALL_MOVE_CANCEL, 1, RUN_CANCELLED},
-        {CALL_MOVE_START, 1, RUN_RUNNING},
-        {CALL_MOVE_LIST, 2, RUN_RUNNING},
+        {API_MOVE_START, 1, TASK_RUNNING},
+        {API_MOVE_CANCEL, 1, TASK_CANCELLED},
+        {API_MOVE_START, 1, TASK_RUNNING},
+        {API_MOVE_LIST, 2, TASK_RUNNING},
     };
     struct uuid id = {{0}};
     for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
-        struct call *call = call_new(steps[i].verb, 1, slice_from_text("dlq"), 0);
-        call->count = CALL_RUNS;
-        call->run = id;
-        ck_assert_uint_eq(ask(&w, call)->run_count, steps[i].count);
-        ck_assert_int_eq(call->runs[0].state, steps[i].state);
-        id = call->runs[0].id;
-        parcel_free(&call->parcel);
+        struct api_request *api_request =
+            api_request_new(steps[i].verb, 1, slice_from_text("dlq"), 0);
+        api_request->count = API_TASKS;
+        api_request->task = id;
+        ck_assert_uint_eq(ask(&w, api_request)->task_count, steps[i].count);
+        ck_assert_int_eq(api_request->tasks[0].state, steps[i].state);
+        id = api_request->tasks[0].id;
+        rpc_free(&api_request->rpc);
     }
     calls_end(&w);
 }
@@ -283,14 +284,14 @@ END_TEST
 START_TEST(retention_begins_again_with_a_redrive)
 {
     struct world w;
-    begin(&w, (enum run_kind)_i, 2);
+    begin(&w, (enum task_kind)_i, 2);
     set_setting(&w, SETTING_RETENTION_SECS, 100);
     pass(&w, 1, 500000);
     send_text(&w, "has a later id and expires first", 0);
     pass(&w, 1, 50000);
-    ck_assert_uint_eq(start(&w, (enum run_kind)_i, 0), 0);
+    ck_assert_uint_eq(start(&w, (enum task_kind)_i, 0), 0);
     pass(&w, 1, 1);
-    state_free(through_image(w.other));
+    state_free(through_snapshot(w.other));
     world_fail_over(&w);
     pass(&w, 99, 1000);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 2);
@@ -308,19 +309,19 @@ suite_runs(void)
     TCase *tc = tcase_create("runs");
     tcase_add_loop_test(tc,
                         a_waiting_consumer_gets_what_comes_back_with_all_its_deliveries,
-                        RUN_REDRIVE, RUN_MOVE + 1);
-    tcase_add_loop_test(tc, a_run_keeps_its_rate_and_can_be_cancelled, RUN_REDRIVE,
-                        RUN_MOVE + 1);
+                        TASK_REDRIVE, TASK_MOVE + 1);
+    tcase_add_loop_test(tc, a_run_keeps_its_rate_and_can_be_cancelled, TASK_REDRIVE,
+                        TASK_MOVE + 1);
     tcase_add_loop_test(tc, the_next_leader_goes_on_and_leaves_what_died_meanwhile, 0,
-                        RUN_MOVE + 1);
+                        TASK_MOVE + 1);
     tcase_add_test(tc, a_step_waits_for_the_commit_of_the_one_before);
     tcase_add_test(tc, what_is_held_delayed_or_only_in_memory_stays);
     tcase_add_test(tc, a_run_waits_for_room_and_fails_in_the_end);
     tcase_add_test(tc, a_run_fails_when_messages_have_nowhere_to_go);
-    tcase_add_test(tc, the_last_runs_and_the_running_one_are_kept_also_in_an_image);
+    tcase_add_test(tc, the_last_runs_and_the_running_one_are_kept_also_in_an_snapshot);
     tcase_add_test(tc, calls_start_list_and_cancel_moves_of_dead_letter_queues);
-    tcase_add_loop_test(tc, retention_begins_again_with_a_redrive, RUN_REDRIVE,
-                        RUN_MOVE + 1);
+    tcase_add_loop_test(tc, retention_begins_again_with_a_redrive, TASK_REDRIVE,
+                        TASK_MOVE + 1);
     suite_add_tcase(suite, tc);
     return suite;
 }

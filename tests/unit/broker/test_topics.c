@@ -17,7 +17,7 @@ setup(void)
 static void
 teardown(void)
 {
-    news_check_image(&n);
+    news_check_snapshot(&n);
     calls_end(&n.w);
 }
 
@@ -92,7 +92,7 @@ START_TEST(a_refusal_changes_nothing)
 }
 END_TEST
 
-START_TEST(a_hundred_subscriptions_share_one_body_in_log_memory_and_image)
+START_TEST(a_hundred_subscriptions_share_one_body_in_log_memory_and_snapshot)
 {
     char name[16];
     bool is_sync;
@@ -100,12 +100,12 @@ START_TEST(a_hundred_subscriptions_share_one_body_in_log_memory_and_image)
         (void)snprintf(name, sizeof name, "s%d", i);
         ck_assert_uint_eq(news_subscribe(&n, name, ALL, 0), 0);
     }
-    size_t before = news_check_image(&n);
+    size_t before = news_check_snapshot(&n);
     news_publish(&n, "", "", 100000);
     ck_assert_uint_lt(world_take(&n.w, &is_sync)->blob->size, 100200);
     ck_assert_uint_eq(count_in("s99"), 1);
     ck_assert_uint_lt(n.w.state->shared_bytes + n.w.state->messages_bytes, 130000);
-    ck_assert_uint_lt(news_check_image(&n) - before, 110000);
+    ck_assert_uint_lt(news_check_snapshot(&n) - before, 110000);
     for (int i = 1; i < 100; i++) {
         (void)snprintf(name, sizeof name, "s%d", i);
         ck_assert_int_eq(delete_named(name), ST_OK);
@@ -119,7 +119,7 @@ START_TEST(a_leader_takes_back_what_it_could_not_commit)
 {
     news_publish_many(&n, 2);
     news_publish(&n, "", "", 10);
-    ck_assert_uint_gt(broker_shed_archives(n.w.b, 1), 0);
+    ck_assert_uint_gt(broker_trim_archives(n.w.b, 1), 0);
     ck_assert_uint_eq(news_subscribe(&n, "other", ALL, 0), 0);
     set_paused(true);
     news_publish(&n, "", "", 10);
@@ -143,7 +143,7 @@ START_TEST(a_full_subscription_catches_up_in_order_and_holds_nobody_up)
     ck_assert_uint_eq(count_in("demo"), 2);
     ck_assert_uint_eq(count_in("other"), 7);
     ck_assert_uint_eq(subscription_lag(world_queue(&n.w)->subscription), 5);
-    news_check_image(&n);
+    news_check_snapshot(&n);
     world_fail_over(&n.w);
     ck_assert_str_eq(news_consume(&n), "1 2 3 4 5 6 7");
     ck_assert(!demo()->is_behind);
@@ -239,11 +239,12 @@ START_TEST(a_topic_knows_a_repeated_send_whatever_its_durability)
 {
     news_set(&n, "news", SETTING_DEFAULT_DURABILITY, 0);
     for (int i = 0; i < 2; i++) {
-        struct call *call = call_new(CALL_SEND, 1, slice_from_text("news"), 1);
-        fill_send(&call->send[0], "x");
-        call->send[0].dedup[0] = 'd';
-        call->send[0].dedup_size = 1;
-        parcel_free(&ask(&n.w, call)->parcel);
+        struct api_request *api_request =
+            api_request_new(API_SEND, 1, slice_from_text("news"), 1);
+        fill_send(&api_request->send[0], "x");
+        api_request->send[0].dedup[0] = 'd';
+        api_request->send[0].dedup_size = 1;
+        rpc_free(&ask(&n.w, api_request)->rpc);
     }
     ck_assert_str_eq(news_consume(&n), "1");
 }
@@ -276,7 +277,8 @@ suite_topics(void)
     tcase_add_loop_test(tc, a_subscription_gets_what_its_filter_lets_pass, 0,
                         sizeof FILTERS / sizeof FILTERS[0]);
     tcase_add_test(tc, a_refusal_changes_nothing);
-    tcase_add_test(tc, a_hundred_subscriptions_share_one_body_in_log_memory_and_image);
+    tcase_add_test(tc,
+                   a_hundred_subscriptions_share_one_body_in_log_memory_and_snapshot);
     tcase_add_test(tc, a_leader_takes_back_what_it_could_not_commit);
     tcase_add_test(tc, a_full_subscription_catches_up_in_order_and_holds_nobody_up);
     tcase_add_test(tc,

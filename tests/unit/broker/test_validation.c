@@ -71,10 +71,10 @@ END_TEST
 
 START_TEST(a_task_with_a_time_out_of_range_is_rejected)
 {
-    struct run_spec spec = {.kind = RUN_REDRIVE, .before_ms = RECORD_TIME_LIMIT};
+    struct task_spec spec = {.kind = TASK_REDRIVE, .before_ms = RECORD_TIME_LIMIT};
     ck_assert_uint_eq(
-        broker_start_run(w.b, state_queue_by_name(w.state, slice_from_text("q")),
-                         &spec),
+        broker_start_task(w.b, state_queue_by_name(w.state, slice_from_text("q")),
+                          &spec),
         FAILURE_INTERNAL);
 }
 END_TEST

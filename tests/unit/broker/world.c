@@ -41,19 +41,20 @@ void
 world_lead(struct world *w)
 {
     struct bytes entry = {0};
-    uint64_t stamp_ms = w->state->stamp_ms;
+    uint64_t timestamp_ms = w->state->timestamp_ms;
     uint64_t time_ms = w->wall_ms;
-    if (stamp_ms != 0)
-        time_ms = stamp_ms + (w->stamp_at_ms == 0 ? 0 : w->now_ms - w->stamp_at_ms);
-    entry_begin(&entry, time_ms > stamp_ms ? time_ms : stamp_ms + 1);
+    if (timestamp_ms != 0)
+        time_ms = timestamp_ms +
+                  (w->timestamp_at_ms == 0 ? 0 : w->now_ms - w->timestamp_at_ms);
+    entry_begin(&entry, time_ms > timestamp_ms ? time_ms : timestamp_ms + 1);
     struct record record = {.type = RECORD_EPOCH, .leader = 1};
     entry_add(&entry, &record);
     w->index++;
     state_apply(w->state, w->index, slice_of(entry.data, entry.size));
     state_apply(w->other, w->index, slice_of(entry.data, entry.size));
     bytes_fini(&entry);
-    w->stamp_at_ms = w->now_ms;
-    broker_lead(w->b, w->now_ms, w->state->stamp_ms);
+    w->timestamp_at_ms = w->now_ms;
+    broker_lead(w->b, w->now_ms, w->state->timestamp_ms);
 }
 
 void
@@ -79,7 +80,7 @@ world_fail_over(struct world *w)
 void
 world_hand_over(struct world *w)
 {
-    (void)broker_pass_on(w->b);
+    (void)broker_begin_transfer(w->b);
     world_commit(w);
     world_fail_over(w);
 }
@@ -113,7 +114,7 @@ archive(struct world *w, struct slice entry)
     struct record record;
     enum status status = entry_open(&reader, entry);
     while (status == ST_OK && (status = entry_next(&reader, &record)) == ST_OK)
-        if (record.type == RECORD_PUBLISH && record.publish.place.is_archived)
+        if (record.type == RECORD_PUBLISH && record.publish.location.is_archived)
             bytes_put_slice(&w->archive, record.publish.encoded);
 }
 
@@ -128,7 +129,7 @@ world_commit_one(struct world *w)
     state_apply(w->other, flight.index, blob_slice(flight.blob));
     archive(w, blob_slice(flight.blob));
     broker_committed(w->b, flight.index);
-    w->stamp_at_ms = w->now_ms;
+    w->timestamp_at_ms = w->now_ms;
     blob_put(flight.blob);
     return true;
 }
@@ -156,33 +157,33 @@ world_check(struct world *w)
     return fault;
 }
 
-struct parcel *
-world_parcel(struct world *w, struct mail_chain *chain)
+struct rpc_msg *
+world_rpc(struct world *w, struct mail_list *chain)
 {
     if (chain->first == NULL)
-        broker_take_parcels(w->b, chain);
-    struct parcel *parcel = (struct parcel *)(void *)chain->first;
-    if (parcel == NULL)
+        broker_take_rpcs(w->b, chain);
+    struct rpc_msg *rpc = (struct rpc_msg *)(void *)chain->first;
+    if (rpc == NULL)
         return NULL;
-    chain->first = parcel->mail.next;
+    chain->first = rpc->mail.next;
     if (chain->first == NULL)
         chain->last = NULL;
-    if (parcel->kind == PARCEL_DELIVERY) {
-        const struct delivery *d = (const struct delivery *)(const void *)parcel;
-        w->conns[parcel->conn % WORLD_CONNS].frames++;
-        w->conns[parcel->conn % WORLD_CONNS].bytes += d->charge_bytes;
+    if (rpc->kind == RPC_DELIVERY) {
+        const struct delivery *d = (const struct delivery *)(const void *)rpc;
+        w->conns[rpc->conn % WORLD_CONNS].frames++;
+        w->conns[rpc->conn % WORLD_CONNS].bytes += d->charge_bytes;
     }
-    return parcel;
+    return rpc;
 }
 
 size_t
 world_drain(struct world *w)
 {
-    struct mail_chain chain = {NULL, NULL};
-    struct parcel *parcel;
+    struct mail_list chain = {NULL, NULL};
+    struct rpc_msg *rpc;
     size_t count = 0;
-    for (; (parcel = world_parcel(w, &chain)) != NULL; count++)
-        parcel_free(parcel);
+    for (; (rpc = world_rpc(w, &chain)) != NULL; count++)
+        rpc_free(rpc);
     return count;
 }
 
@@ -210,7 +211,7 @@ world_queue(struct world *w)
 }
 
 struct request *
-world_request(enum parcel_kind kind, uint64_t conn)
+world_request(enum rpc_kind kind, uint64_t conn)
 {
     struct request *r = request_new(kind, conn, slice_of("", 0));
     assert(r != NULL);
@@ -220,7 +221,7 @@ world_request(enum parcel_kind kind, uint64_t conn)
 struct request *
 world_login(struct world *w, uint64_t conn, enum login_role role)
 {
-    struct request *r = world_request(PARCEL_LOGIN, conn);
+    struct request *r = world_request(RPC_LOGIN, conn);
     const struct queue *q = world_queue(w);
     r->login->queue = q == NULL ? 999 : q->number;
     r->login->role = role;
@@ -241,26 +242,26 @@ world_body(const char *text, const char *key)
 }
 
 struct signal *
-world_signal(enum parcel_kind kind, uint64_t conn)
+world_signal(enum rpc_kind kind, uint64_t conn)
 {
     struct signal *signal = mem_calloc(1, sizeof *signal);
-    signal->parcel.conn = conn;
-    signal->parcel.kind = kind;
+    signal->rpc.conn = conn;
+    signal->rpc.kind = kind;
     return signal;
 }
 
 void
 world_send(struct world *w, struct request *r)
 {
-    broker_handle(w->b, &r->parcel);
+    broker_handle(w->b, &r->rpc);
 }
 
 void
-world_log_in(struct world *w, struct request *login, bool is_good)
+world_log_in(struct world *w, struct request *login, bool is_valid)
 {
-    uint64_t conn = login->parcel.conn;
+    uint64_t conn = login->rpc.conn;
     world_send(w, login);
     struct verify verify;
     while (broker_take_verify(w->b, &verify))
-        broker_verified(w->b, verify.conn, verify.conn == conn ? is_good : true);
+        broker_verified(w->b, verify.conn, verify.conn == conn ? is_valid : true);
 }

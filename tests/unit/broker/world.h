@@ -31,8 +31,8 @@ struct world {
     struct broker *b;
     uint64_t now_ms;
     uint64_t wall_ms;
-    uint64_t stamp_at_ms; /* when the last committed entry was applied; 0 = none */
-    uint64_t index;       /* of the last entry of the log */
+    uint64_t timestamp_at_ms; /* when the last committed entry was applied; 0 = none */
+    uint64_t index;           /* of the last entry of the log */
     uint64_t seed;
     struct world_entry flights[WORLD_IN_FLIGHT];
     size_t flight_count;
@@ -63,7 +63,7 @@ const char *world_check(struct world *w);
 
 /* The next parcel that leaves, or NULL; the caller frees it. Deliveries are noted in
  * conns as handed to TLS. */
-struct parcel *world_parcel(struct world *w, struct mail_chain *chain);
+struct rpc_msg *world_rpc(struct world *w, struct mail_list *chain);
 /* Takes all parcels and frees them; how many there were. */
 size_t world_drain(struct world *w);
 
@@ -73,12 +73,12 @@ void world_create(struct world *w, const struct queue_spec *spec);
 struct queue *world_queue(struct world *w);
 
 /* Requests, zeroed but for what is given; NULL text or body where there is none. */
-struct request *world_request(enum parcel_kind kind, uint64_t conn);
+struct request *world_request(enum rpc_kind kind, uint64_t conn);
 struct request *world_login(struct world *w, uint64_t conn, enum login_role role);
 struct blob *world_body(const char *text, const char *key);
-struct signal *world_signal(enum parcel_kind kind, uint64_t conn);
+struct signal *world_signal(enum rpc_kind kind, uint64_t conn);
 void world_send(struct world *w, struct request *r);
 /* Sends a login, and answers its verification. */
-void world_log_in(struct world *w, struct request *login, bool is_good);
+void world_log_in(struct world *w, struct request *login, bool is_valid);
 
 #endif

@@ -11,9 +11,9 @@
 #include <sys/stat.h>
 
 static void
-need(bool is_good)
+need(bool is_valid)
 {
-    if (!is_good)
+    if (!is_valid)
         abort();
 }
 

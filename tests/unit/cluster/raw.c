@@ -25,12 +25,12 @@ raw_connect(struct raw *raw, struct rig *rig, unsigned to, unsigned as)
     raw->context = SSL_CTX_new(TLS_client_method());
     assert(raw->context != NULL);
     if (as != 0) {
-        int is_good =
+        int is_valid =
             SSL_CTX_use_certificate_file(raw->context, rig_path(rig, as, ".crt"),
                                          SSL_FILETYPE_PEM) == 1 &&
             SSL_CTX_use_PrivateKey_file(raw->context, rig_path(rig, as, ".key"),
                                         SSL_FILETYPE_PEM) == 1;
-        assert(is_good);
+        assert(is_valid);
     }
     raw->fd = rig_socket(rig, to);
     raw->ssl = SSL_new(raw->context);
@@ -82,12 +82,12 @@ read_exactly(struct raw *raw, uint8_t *out, uint32_t size)
 bool
 raw_read(struct raw *raw, uint8_t *ret_kind, uint8_t body[4096], uint32_t *ret_size)
 {
-    uint8_t head[FRAME_HEAD_BYTES];
-    struct frame_head parsed;
-    if (!read_exactly(raw, head, sizeof head) ||
-        frame_head_read(head, 4096, &parsed) != ST_OK ||
+    uint8_t header[FRAME_HEADER_BYTES];
+    struct frame_header parsed;
+    if (!read_exactly(raw, header, sizeof header) ||
+        frame_header_read(header, 4096, &parsed) != ST_OK ||
         !read_exactly(raw, body, parsed.size) ||
-        frame_check(head, slice_of(body, parsed.size)) != ST_OK)
+        frame_check(header, slice_of(body, parsed.size)) != ST_OK)
         return false;
     *ret_kind = parsed.kind;
     *ret_size = parsed.size;

@@ -110,7 +110,7 @@ on_frame(void *ctx, uint64_t peer, uint8_t kind, struct blob *body)
     n->bytes += body->size;
     if (n->frame_cb != NULL)
         n->frame_cb(n, peer, kind, body);
-    return n->answer;
+    return n->reply;
 }
 
 static void

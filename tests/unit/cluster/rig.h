@@ -29,7 +29,7 @@ struct rig_node {
     /* Frames that came, from any peer. */
     uint64_t frames;
     uint64_t bytes;
-    enum status answer; /* of frame_cb */
+    enum status reply; /* of frame_cb */
     void (*frame_cb)(struct rig_node *n,
                      uint64_t peer,
                      uint8_t kind,

@@ -91,10 +91,10 @@ END_TEST
 
 START_TEST(half_a_handshake_times_out)
 {
-    static const uint8_t part[] = {0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3};
+    static const uint8_t lq[] = {0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3};
     int fd = rig_socket(&rig, 1);
     int silent = rig_socket(&rig, 1);
-    ck_assert_int_eq(send(fd, part, sizeof part, 0), sizeof part);
+    ck_assert_int_eq(send(fd, lq, sizeof lq, 0), sizeof lq);
     rig_idle(&rig, 1000);
     ck_assert(!is_closed(&fd) && !is_closed(&silent));
     ck_assert(rig_run(&rig, 5000, is_closed, &fd));
@@ -172,19 +172,19 @@ expect_thrown_out(struct slice bytes, uint64_t frames)
 START_TEST(bad_frames_of_a_member_end_its_connection)
 {
     struct bytes out = {0};
-    uint8_t head[FRAME_HEAD_BYTES];
+    uint8_t header[FRAME_HEADER_BYTES];
 
     frame_put(&out, 64, slice_from_text("fine"));
     frame_put(&out, 64, slice_from_text("fine"));
     out.data[out.size - 1] ^= 1; /* checksum */
     expect_thrown_out(slice_of(out.data, out.size), 1);
 
-    frame_head_end(head, frame_head_begin(head, 64, LIMIT_FRAME_BYTES + 1));
-    expect_thrown_out(slice_of(head, sizeof head), 1);
+    frame_header_end(header, frame_header_begin(header, 64, LIMIT_FRAME_BYTES + 1));
+    expect_thrown_out(slice_of(header, sizeof header), 1);
 
-    frame_head_end(head, frame_head_begin(head, 64, 5));
-    head[4] = 0;
-    expect_thrown_out(slice_of(head, sizeof head), 1);
+    frame_header_end(header, frame_header_begin(header, 64, 5));
+    header[4] = 0;
+    expect_thrown_out(slice_of(header, sizeof header), 1);
 
     static const uint8_t kinds[] = {FRAME_HELLO, FRAME_REFUSAL, 35, 63};
     for (size_t i = 0; i < sizeof kinds; i++) {
@@ -216,16 +216,16 @@ END_TEST
 START_TEST(a_hello_above_one_kibibyte_is_refused_by_its_head)
 {
     struct raw raw;
-    uint8_t head[FRAME_HEAD_BYTES];
+    uint8_t header[FRAME_HEADER_BYTES];
     ck_assert(raw_connect(&raw, &rig, 1, 3));
-    frame_head_end(head, frame_head_begin(head, FRAME_HELLO, 1025));
-    raw_send(&raw, slice_of(head, sizeof head));
+    frame_header_end(header, frame_header_begin(header, FRAME_HELLO, 1025));
+    raw_send(&raw, slice_of(header, sizeof header));
     ck_assert(raw_is_ended(&raw));
     raw_close(&raw);
 }
 END_TEST
 
-START_TEST(keepalives_are_answered)
+START_TEST(keepalives_are_replied)
 {
     struct raw raw;
     uint8_t kind;
@@ -313,7 +313,7 @@ abuse_suite(void)
     tcase_add_test(tcase, bad_frames_of_a_member_end_its_connection);
     tcase_add_test(tcase, no_frame_is_taken_before_the_hello);
     tcase_add_test(tcase, a_hello_above_one_kibibyte_is_refused_by_its_head);
-    tcase_add_test(tcase, keepalives_are_answered);
+    tcase_add_test(tcase, keepalives_are_replied);
     tcase_add_test(tcase, a_newer_connection_of_a_peer_replaces_the_older);
     tcase_add_test(tcase, without_descriptors_accepting_pauses_and_recovers);
     suite_add_tcase(suite, tcase);

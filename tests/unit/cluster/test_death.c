@@ -9,7 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define ROUNDS_MOST 10
+#define ROUNDS_MAX 10
 
 static struct rig rig;
 static pid_t child;
@@ -115,7 +115,7 @@ send_much(void)
 static void
 expect_refusal(bool is_busy)
 {
-    for (int round = 0; round < ROUNDS_MOST; round++) {
+    for (int round = 0; round < ROUNDS_MAX; round++) {
         ck_assert(rig_run(&rig, 3000, is_up, NULL));
         if (is_busy)
             send_much();

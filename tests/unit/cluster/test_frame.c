@@ -50,20 +50,20 @@ END_TEST
 
 START_TEST(a_head_with_reserved_bytes_or_no_kind_is_invalid)
 {
-    struct frame_head head;
-    uint8_t in[FRAME_HEAD_BYTES];
-    frame_head_end(in, frame_head_begin(in, 3, 10));
-    ck_assert_int_eq(frame_head_read(in, 10, &head), ST_OK);
-    ck_assert_uint_eq(head.kind, 3);
-    ck_assert_uint_eq(head.size, 10);
-    ck_assert_int_eq(frame_head_read(in, 9, &head), ST_RANGE);
+    struct frame_header header;
+    uint8_t in[FRAME_HEADER_BYTES];
+    frame_header_end(in, frame_header_begin(in, 3, 10));
+    ck_assert_int_eq(frame_header_read(in, 10, &header), ST_OK);
+    ck_assert_uint_eq(header.kind, 3);
+    ck_assert_uint_eq(header.size, 10);
+    ck_assert_int_eq(frame_header_read(in, 9, &header), ST_RANGE);
     for (int at = 5; at < 8; at++) {
         in[at] = 1;
-        ck_assert_int_eq(frame_head_read(in, 10, &head), ST_INVALID);
+        ck_assert_int_eq(frame_header_read(in, 10, &header), ST_INVALID);
         in[at] = 0;
     }
     in[4] = 0;
-    ck_assert_int_eq(frame_head_read(in, 10, &head), ST_INVALID);
+    ck_assert_int_eq(frame_header_read(in, 10, &header), ST_INVALID);
 }
 END_TEST
 
@@ -165,56 +165,56 @@ END_TEST
 
 START_TEST(no_truncation_of_a_frame_gives_a_frame)
 {
-    struct bytes whole = example_frame(9, 50);
-    for (size_t size = 0; size < whole.size; size++) {
-        struct intake in;
-        struct slice part = slice_of(whole.data, size);
+    struct bytes complete = example_frame(9, 50);
+    for (size_t size = 0; size < complete.size; size++) {
+        struct frame_reader in;
+        struct slice lq = slice_of(complete.data, size);
         uint8_t kind;
         struct blob *body;
-        intake_init(&in, 1000);
-        ck_assert_int_eq(intake_take(&in, &part), ST_OK);
-        ck_assert_uint_eq(part.size, 0);
-        ck_assert_int_eq(intake_next(&in, &kind, &body), ST_AGAIN);
-        intake_fini(&in);
+        frame_reader_init(&in, 1000);
+        ck_assert_int_eq(frame_reader_feed(&in, &lq), ST_OK);
+        ck_assert_uint_eq(lq.size, 0);
+        ck_assert_int_eq(frame_reader_next(&in, &kind, &body), ST_AGAIN);
+        frame_reader_fini(&in);
     }
-    bytes_fini(&whole);
+    bytes_fini(&complete);
 }
 END_TEST
 
 START_TEST(every_flipped_bit_is_noticed)
 {
-    struct bytes whole = example_frame(9, 50);
-    for (size_t bit = 0; bit < whole.size * 8; bit++) {
-        struct intake in;
-        struct slice part = slice_of(whole.data, whole.size);
+    struct bytes complete = example_frame(9, 50);
+    for (size_t bit = 0; bit < complete.size * 8; bit++) {
+        struct frame_reader in;
+        struct slice lq = slice_of(complete.data, complete.size);
         uint8_t kind;
         struct blob *body;
-        whole.data[bit / 8] ^= (uint8_t)(1u << (bit % 8));
-        intake_init(&in, 1000);
-        enum status status = intake_take(&in, &part);
+        complete.data[bit / 8] ^= (uint8_t)(1u << (bit % 8));
+        frame_reader_init(&in, 1000);
+        enum status status = frame_reader_feed(&in, &lq);
         if (status == ST_OK)
-            status = intake_next(&in, &kind, &body);
+            status = frame_reader_next(&in, &kind, &body);
         ck_assert_int_ne(status, ST_OK);
         /* Only a greater size may ask for more instead of failing at once. */
         if (status == ST_AGAIN)
             ck_assert_uint_lt(bit, 32);
-        intake_fini(&in);
-        whole.data[bit / 8] ^= (uint8_t)(1u << (bit % 8));
+        frame_reader_fini(&in);
+        complete.data[bit / 8] ^= (uint8_t)(1u << (bit % 8));
     }
-    bytes_fini(&whole);
+    bytes_fini(&complete);
 }
 END_TEST
 
 START_TEST(a_frame_above_the_limit_allocates_nothing)
 {
-    struct intake in;
-    uint8_t head[FRAME_HEAD_BYTES];
-    frame_head_end(head, frame_head_begin(head, 3, 0xffffffff));
-    struct slice part = slice_of(head, sizeof head);
-    intake_init(&in, 1024);
-    ck_assert_int_eq(intake_take(&in, &part), ST_RANGE);
+    struct frame_reader in;
+    uint8_t header[FRAME_HEADER_BYTES];
+    frame_header_end(header, frame_header_begin(header, 3, 0xffffffff));
+    struct slice lq = slice_of(header, sizeof header);
+    frame_reader_init(&in, 1024);
+    ck_assert_int_eq(frame_reader_feed(&in, &lq), ST_RANGE);
     ck_assert_ptr_null(in.body);
-    intake_fini(&in);
+    frame_reader_fini(&in);
 }
 END_TEST
 
@@ -222,38 +222,38 @@ END_TEST
 static unsigned
 feed_randomly(struct bytes *stream, unsigned seed)
 {
-    struct intake in;
+    struct frame_reader in;
     unsigned frames = 0;
     size_t at = 0;
     srand(seed);
-    intake_init(&in, 100000);
+    frame_reader_init(&in, 100000);
     while (at < stream->size) {
         size_t room;
-        uint8_t *direct = intake_room(&in, &room);
-        size_t most = stream->size - at;
+        uint8_t *direct = frame_reader_space(&in, &room);
+        size_t max = stream->size - at;
         size_t count = 1 + (size_t)rand() % (rand() % 4 == 0 ? 5000 : 20);
-        count = count < most ? count : most;
-        struct slice part = slice_of(stream->data + at, count);
+        count = count < max ? count : max;
+        struct slice lq = slice_of(stream->data + at, count);
         if (room > 0 && rand() % 2 == 0) {
             count = count < room ? count : room;
             memcpy(direct, stream->data + at, count);
-            intake_fill(&in, count);
-            part.size = 0;
+            frame_reader_fill(&in, count);
+            lq.size = 0;
         }
         at += count;
         do {
             uint8_t kind;
             struct blob *body;
-            ck_assert_int_eq(intake_take(&in, &part), ST_OK);
-            if (intake_next(&in, &kind, &body) == ST_OK) {
+            ck_assert_int_eq(frame_reader_feed(&in, &lq), ST_OK);
+            if (frame_reader_next(&in, &kind, &body) == ST_OK) {
                 ck_assert_uint_eq(kind, 1 + frames % 31);
                 ck_assert_uint_eq(body->size, frames * frames % 3000);
                 blob_put(body);
                 frames++;
             }
-        } while (part.size > 0);
+        } while (lq.size > 0);
     }
-    intake_fini(&in);
+    frame_reader_fini(&in);
     return frames;
 }
 
@@ -276,20 +276,20 @@ START_TEST(random_bytes_never_become_a_frame)
     uint8_t noise[4096];
     srand(7);
     for (int round = 0; round < 2000; round++) {
-        struct intake in;
+        struct frame_reader in;
         uint8_t kind;
         struct blob *body;
         for (size_t i = 0; i < sizeof noise; i++)
             noise[i] = (uint8_t)rand();
         if (round % 2 == 0) /* a head that passes, but for the checksum */
-            frame_head_begin(noise, 1, (uint32_t)rand() % 2000);
-        struct slice part = slice_of(noise, sizeof noise);
-        intake_init(&in, 2000);
-        enum status status = intake_take(&in, &part);
+            frame_header_begin(noise, 1, (uint32_t)rand() % 2000);
+        struct slice lq = slice_of(noise, sizeof noise);
+        frame_reader_init(&in, 2000);
+        enum status status = frame_reader_feed(&in, &lq);
         if (status == ST_OK)
-            status = intake_next(&in, &kind, &body);
+            status = frame_reader_next(&in, &kind, &body);
         ck_assert_int_ne(status, ST_OK);
-        intake_fini(&in);
+        frame_reader_fini(&in);
     }
 }
 END_TEST

@@ -90,14 +90,14 @@ send_numbered(struct cluster *c, size_t number, size_t size)
         blob_put(b);
         return;
     }
-    uint32_t head = size < 40 ? (uint32_t)size : 40;
-    uint32_t rest = (uint32_t)size - head;
+    uint32_t header = size < 40 ? (uint32_t)size : 40;
+    uint32_t rest = (uint32_t)size - header;
     struct rlog_entry entries[3] = {
-        {.blob = b, .offset = head, .size = rest / 3},
+        {.blob = b, .offset = header, .size = rest / 3},
         {.blob = NULL, .offset = 0, .size = 0},
-        {.blob = b, .offset = head + rest / 3, .size = rest - rest / 3},
+        {.blob = b, .offset = header + rest / 3, .size = rest - rest / 3},
     };
-    struct rlog_frame frame = {7, slice_of(b->data, head), entries, 3};
+    struct rlog_frame frame = {7, slice_of(b->data, header), entries, 3};
     cluster_send(c, 2, &frame);
     blob_put(b);
 }
@@ -226,11 +226,11 @@ is_down_then_up(void *ctx)
 START_TEST(a_refused_frame_closes_the_connection_and_is_not_a_dead_process)
 {
     start_all();
-    rig.nodes[2].answer = ST_INVALID;
+    rig.nodes[2].reply = ST_INVALID;
     cluster_send_user(rig.nodes[1].cluster, 2, 64, slice_from_text("bad"));
     ck_assert(rig_run(&rig, 2000, is_down_then_up, NULL));
     ck_assert(!rig.nodes[1].was_refused[2]);
-    rig.nodes[2].answer = ST_OK;
+    rig.nodes[2].reply = ST_OK;
     ck_assert_uint_eq(rig.nodes[2].frames, 1);
 }
 END_TEST
@@ -238,7 +238,7 @@ END_TEST
 START_TEST(a_storm_of_refused_frames_is_slowed_down)
 {
     start_all();
-    rig.nodes[2].answer = ST_INVALID;
+    rig.nodes[2].reply = ST_INVALID;
     uint64_t end = rig_now_ns() + 1500000000u;
     while (rig_now_ns() < end) {
         cluster_send_user(rig.nodes[1].cluster, 2, 64, slice_from_text("bad"));

@@ -135,70 +135,70 @@ END_TEST
 
 /* --- pulse --- */
 
-#define NOTHING ((struct pulse_backlog){0, 0})
+#define NOTHING ((struct keepalive_backlog){0, 0})
 
 START_TEST(a_dialler_calls_every_two_seconds_and_gives_up_after_ten)
 {
-    struct pulse p;
+    struct keepalive p;
     unsigned calls = 0;
     uint64_t now = 5000;
-    pulse_init(&p, true, now);
+    keepalive_init(&p, true, now);
     for (int second = 1; second < 10; second++) {
-        enum pulse_verdict verdict = pulse_tick(&p, NOTHING, now += 1000);
-        ck_assert_int_ne(verdict, PULSE_DEAD);
-        calls += verdict == PULSE_CALL;
+        enum keepalive_verdict verdict = keepalive_tick(&p, NOTHING, now += 1000);
+        ck_assert_int_ne(verdict, KEEPALIVE_DEAD);
+        calls += verdict == KEEPALIVE_SEND;
     }
     ck_assert_uint_eq(calls, 4);
-    ck_assert_int_eq(pulse_tick(&p, NOTHING, now + 1000), PULSE_DEAD);
+    ck_assert_int_eq(keepalive_tick(&p, NOTHING, now + 1000), KEEPALIVE_DEAD);
 }
 END_TEST
 
 START_TEST(an_accepter_only_listens)
 {
-    struct pulse p;
+    struct keepalive p;
     uint64_t now = 0;
-    pulse_init(&p, false, now);
+    keepalive_init(&p, false, now);
     for (int second = 1; second < 30; second++) {
         p.heard_ms = now;
-        ck_assert_int_eq(pulse_tick(&p, NOTHING, now += 1000), PULSE_FINE);
+        ck_assert_int_eq(keepalive_tick(&p, NOTHING, now += 1000), KEEPALIVE_OK);
     }
     for (int second = 1; second < 9; second++)
-        ck_assert_int_eq(pulse_tick(&p, NOTHING, now += 1000), PULSE_FINE);
-    ck_assert_int_eq(pulse_tick(&p, NOTHING, now + 1000), PULSE_DEAD);
+        ck_assert_int_eq(keepalive_tick(&p, NOTHING, now += 1000), KEEPALIVE_OK);
+    ck_assert_int_eq(keepalive_tick(&p, NOTHING, now + 1000), KEEPALIVE_DEAD);
 }
 END_TEST
 
 START_TEST(a_slow_line_is_not_a_dead_peer_but_a_stuck_one_is)
 {
-    struct pulse p;
+    struct keepalive p;
     uint64_t now = 0;
-    pulse_init(&p, true, now);
+    keepalive_init(&p, true, now);
     for (int second = 1; second < 60; second++) {
         p.is_moving = true;
-        struct pulse_backlog busy = {1000, 1000};
-        ck_assert_int_ne(pulse_tick(&p, busy, now += 1000), PULSE_DEAD);
+        struct keepalive_backlog busy = {1000, 1000};
+        ck_assert_int_ne(keepalive_tick(&p, busy, now += 1000), KEEPALIVE_DEAD);
     }
     for (int second = 1; second < 60; second++) {
-        struct pulse_backlog in_kernel = {0, 1000};
-        ck_assert_int_ne(pulse_tick(&p, in_kernel, now += 1000), PULSE_DEAD);
+        struct keepalive_backlog in_kernel = {0, 1000};
+        ck_assert_int_ne(keepalive_tick(&p, in_kernel, now += 1000), KEEPALIVE_DEAD);
     }
-    enum pulse_verdict verdict = PULSE_FINE;
+    enum keepalive_verdict verdict = KEEPALIVE_OK;
     for (int second = 1; second <= 10; second++) {
-        struct pulse_backlog stuck = {1000, 1000};
-        ck_assert_int_ne(verdict, PULSE_DEAD);
-        verdict = pulse_tick(&p, stuck, now += 1000);
+        struct keepalive_backlog stuck = {1000, 1000};
+        ck_assert_int_ne(verdict, KEEPALIVE_DEAD);
+        verdict = keepalive_tick(&p, stuck, now += 1000);
     }
-    ck_assert_int_eq(verdict, PULSE_DEAD);
+    ck_assert_int_eq(verdict, KEEPALIVE_DEAD);
 }
 END_TEST
 
 START_TEST(our_own_standstill_is_not_held_against_the_peer)
 {
-    struct pulse p;
-    pulse_init(&p, false, 0);
-    ck_assert_int_eq(pulse_tick(&p, NOTHING, 1000), PULSE_FINE);
-    ck_assert_int_eq(pulse_tick(&p, NOTHING, 31000), PULSE_FINE);
-    ck_assert_int_eq(pulse_tick(&p, NOTHING, 32000), PULSE_FINE);
+    struct keepalive p;
+    keepalive_init(&p, false, 0);
+    ck_assert_int_eq(keepalive_tick(&p, NOTHING, 1000), KEEPALIVE_OK);
+    ck_assert_int_eq(keepalive_tick(&p, NOTHING, 31000), KEEPALIVE_OK);
+    ck_assert_int_eq(keepalive_tick(&p, NOTHING, 32000), KEEPALIVE_OK);
 }
 END_TEST
 
@@ -206,7 +206,7 @@ END_TEST
 
 START_TEST(addresses_are_parsed_strictly)
 {
-    static const char *const good[][3] = {
+    static const char *const valid[][3] = {
         {"127.0.0.1:9453", "127.0.0.1", "9453"},
         {"[::1]:1", "::1", "1"},
         {"node-1.example:65535", "node-1.example", "65535"},
@@ -220,10 +220,10 @@ START_TEST(addresses_are_parsed_strictly)
         "host:+1", "host:1 ",
     };
     struct address a;
-    for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
-        ck_assert_int_eq(address_parse(good[i][0], &a), ST_OK);
-        ck_assert_str_eq(a.host, good[i][1]);
-        ck_assert_str_eq(a.port, good[i][2]);
+    for (size_t i = 0; i < sizeof valid / sizeof valid[0]; i++) {
+        ck_assert_int_eq(address_parse(valid[i][0], &a), ST_OK);
+        ck_assert_str_eq(a.host, valid[i][1]);
+        ck_assert_str_eq(a.port, valid[i][2]);
     }
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
         ck_assert_msg(address_parse(bad[i], &a) == ST_INVALID, "%s", bad[i]);

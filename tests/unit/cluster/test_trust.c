@@ -22,9 +22,9 @@ teardown(void)
 
 /* Runs until the log says why; then neither way between 1 and 2 may be up. */
 static void
-expect_refused(const char *why)
+expect_refused(const char *reason)
 {
-    ck_assert_msg(rig_logs(&rig, why), "not logged: %s", why);
+    ck_assert_msg(rig_logs(&rig, reason), "not logged: %s", reason);
     rig_idle(&rig, 100);
     ck_assert(!rig_is_up(&rig, 1, 2));
     ck_assert(!rig_is_up(&rig, 2, 1));
@@ -180,7 +180,7 @@ END_TEST
 START_TEST(a_voter_that_has_lost_its_data_is_refused_by_name)
 {
     struct cluster_options options = rig_options(&rig, 2);
-    options.features = CLUSTER_FEATURE_BLANK;
+    options.features = CLUSTER_FEATURE_EMPTY;
     rig_start(&rig, 1);
     ck_assert_int_eq(rig_start_with(&rig, &options), ST_OK);
     expect_refused("refused hello of node 2: a voter without its data");
@@ -192,7 +192,7 @@ START_TEST(a_stand_by_that_has_nothing_yet_is_let_in)
     struct cluster_options one = rig_options(&rig, 1);
     struct cluster_options two = rig_options(&rig, 2);
     one.members.members[1].is_voter = false;
-    two.features = CLUSTER_FEATURE_BLANK | CLUSTER_FEATURE_FORMAT_VERSION(2);
+    two.features = CLUSTER_FEATURE_EMPTY | CLUSTER_FEATURE_FORMAT_VERSION(2);
     ck_assert_int_eq(rig_start_with(&rig, &one), ST_OK);
     ck_assert_int_eq(rig_start_with(&rig, &two), ST_OK);
     struct cluster_peer_info info = {0};
@@ -206,8 +206,8 @@ START_TEST(nodes_restored_from_different_backups_refuse_each_other_by_name)
 {
     struct cluster_options one = rig_options(&rig, 1);
     struct cluster_options two = rig_options(&rig, 2);
-    one.features = CLUSTER_FEATURE_ORIGIN(7u);
-    two.features = CLUSTER_FEATURE_ORIGIN(8u);
+    one.features = CLUSTER_FEATURE_BACKUP_ID(7u);
+    two.features = CLUSTER_FEATURE_BACKUP_ID(8u);
     ck_assert_int_eq(rig_start_with(&rig, &one), ST_OK);
     ck_assert_int_eq(rig_start_with(&rig, &two), ST_OK);
     expect_refused("refused hello of node 2: restored from another backup");
@@ -218,7 +218,7 @@ START_TEST(nodes_of_one_backup_and_one_that_joined_later_are_let_in)
 {
     struct cluster_options one = rig_options(&rig, 1);
     struct cluster_options two = rig_options(&rig, 2);
-    one.features = two.features = CLUSTER_FEATURE_ORIGIN(0xffffffffu);
+    one.features = two.features = CLUSTER_FEATURE_BACKUP_ID(0xffffffffu);
     ck_assert_int_eq(rig_start_with(&rig, &one), ST_OK);
     ck_assert_int_eq(rig_start_with(&rig, &two), ST_OK);
     rig_start(&rig, 3);
@@ -228,7 +228,7 @@ START_TEST(nodes_of_one_backup_and_one_that_joined_later_are_let_in)
 END_TEST
 
 /* It may be the leader that has for us the entry in which it stands. */
-START_TEST(a_node_that_knows_later_members_is_a_guest_until_we_know_them_too)
+START_TEST(a_node_that_knows_later_members_is_a_client_until_we_know_them_too)
 {
     struct cluster_options one = rig_options(&rig, 1);
     struct cluster_options two = rig_options(&rig, 2);
@@ -286,14 +286,14 @@ END_TEST
 
 /* Node 2 can only be tested from outside when its own start would refuse the files. */
 static void
-expect_raw_refused(const struct test_cert *cert, const char *why)
+expect_raw_refused(const struct test_cert *cert, const char *reason)
 {
     struct raw raw;
     issue(3, cert);
     rig_start(&rig, 1);
     if (raw_connect(&raw, &rig, 1, 3))
         ck_assert(!raw_greet(&raw, 3));
-    ck_assert_msg(rig_logs(&rig, why), "not logged: %s", why);
+    ck_assert_msg(rig_logs(&rig, reason), "not logged: %s", reason);
     raw_close(&raw);
 }
 
@@ -361,25 +361,25 @@ start_and_stop(const struct cluster_options *options)
 
 START_TEST(bad_files_of_our_own_are_refused_at_the_start)
 {
-    struct cluster_options good = rig_options(&rig, 1);
-    struct cluster_options bad = good;
-    ck_assert_int_eq(start_and_stop(&good), ST_OK);
+    struct cluster_options valid = rig_options(&rig, 1);
+    struct cluster_options bad = valid;
+    ck_assert_int_eq(start_and_stop(&valid), ST_OK);
     bad.cert_file = rig_path(&rig, 2, ".crt");
     ck_assert_int_eq(start_and_stop(&bad), ST_INVALID);
     bad.key_file = rig_path(&rig, 2, ".key");
     ck_assert_int_eq(start_and_stop(&bad), ST_INVALID); /* another node's name */
-    bad = good;
+    bad = valid;
     bad.ca_file = "/nonexistent";
     ck_assert_int_eq(start_and_stop(&bad), ST_INVALID);
-    bad = good;
-    bad.key_file = good.cert_file;
+    bad = valid;
+    bad.key_file = valid.cert_file;
     ck_assert_int_eq(start_and_stop(&bad), ST_INVALID);
     struct test_cert cert = {"node-1.holdfast.internal", "clientAuth", -3600, 3600};
     issue(1, &cert);
-    ck_assert_int_eq(start_and_stop(&good), ST_INVALID);
+    ck_assert_int_eq(start_and_stop(&valid), ST_INVALID);
     cert = (struct test_cert){"node-1.holdfast.internal", TEST_USAGE_BOTH, -3600, -1};
     issue(1, &cert);
-    ck_assert_int_eq(start_and_stop(&good), ST_INVALID);
+    ck_assert_int_eq(start_and_stop(&valid), ST_INVALID);
 }
 END_TEST
 
@@ -459,7 +459,7 @@ trust_suite(void)
                    nodes_restored_from_different_backups_refuse_each_other_by_name);
     tcase_add_test(tcase, nodes_of_one_backup_and_one_that_joined_later_are_let_in);
     tcase_add_test(tcase,
-                   a_node_that_knows_later_members_is_a_guest_until_we_know_them_too);
+                   a_node_that_knows_later_members_is_a_client_until_we_know_them_too);
     tcase_add_test(tcase, a_provisional_peer_is_dropped_when_the_members_need_its_slot);
     tcase_add_test(tcase, a_twin_of_ourselves_is_refused_by_name);
     tcase_add_test(tcase, a_client_without_a_certificate_is_refused);

@@ -10,18 +10,18 @@
 #include <string.h>
 #include <unistd.h>
 
-static const char GOOD[] = "node-id = 2\n"
-                           "cluster-token = secret\n"
-                           "initial-cluster = 1=a:1,2=b:2\n"
-                           "initial-cluster = 3=c:3\n"
-                           "data-dir = /var/lib/holdfast\n"
-                           "websocket-listen = 127.0.0.1:443,[::1]:443\n"
-                           "cluster-listen = b:2\n"
-                           "tls-cert = c.pem\n"
-                           "tls-key = c.key\n"
-                           "cluster-ca = ca.pem\n"
-                           "cluster-cert = n.pem\n"
-                           "cluster-key = n.key\n";
+static const char VALID[] = "node-id = 2\n"
+                            "cluster-token = secret\n"
+                            "initial-cluster = 1=a:1,2=b:2\n"
+                            "initial-cluster = 3=c:3\n"
+                            "data-dir = /var/lib/holdfast\n"
+                            "websocket-listen = 127.0.0.1:443,[::1]:443\n"
+                            "cluster-listen = b:2\n"
+                            "tls-cert = c.pem\n"
+                            "tls-key = c.key\n"
+                            "cluster-ca = ca.pem\n"
+                            "cluster-cert = n.pem\n"
+                            "cluster-key = n.key\n";
 
 static enum status
 read_bytes(
@@ -47,7 +47,7 @@ START_TEST(a_good_config_is_read_with_its_defaults)
 {
     char error[256] = "";
     struct config *c = NULL;
-    ck_assert_int_eq(read_text(GOOD, error, sizeof error, &c), ST_OK);
+    ck_assert_int_eq(read_text(VALID, error, sizeof error, &c), ST_OK);
     ck_assert_uint_eq(c->node_id, 2);
     ck_assert_uint_eq(c->initial_cluster.count, 3);
     ck_assert_str_eq(c->initial_cluster.members[2].address, "c:3");
@@ -73,7 +73,7 @@ START_TEST(an_address_that_is_none_is_refused_by_name)
         char error[256] = "";
         char name[32];
         struct config *c = NULL;
-        snprintf(text, sizeof text, "%s%s\n", GOOD, lines[i]);
+        snprintf(text, sizeof text, "%s%s\n", VALID, lines[i]);
         snprintf(name, sizeof name, "%.*s: bad value", (int)strcspn(lines[i], " "),
                  lines[i]);
         ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_INVALID);
@@ -91,7 +91,7 @@ START_TEST(a_port_alone_for_http_is_one_of_loopback)
         char text[2048];
         char error[256] = "";
         struct config *c = NULL;
-        snprintf(text, sizeof text, "%shttp-listen = %s\nlog-format = json\n", GOOD,
+        snprintf(text, sizeof text, "%shttp-listen = %s\nlog-format = json\n", VALID,
                  values[i][0]);
         ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_OK);
         ck_assert_str_eq(c->metrics_listen, values[i][1]);
@@ -108,7 +108,7 @@ START_TEST(blanks_around_the_items_of_a_list_do_not_count)
     char text[2048];
     char error[256] = "";
     struct config *c = NULL;
-    snprintf(text, sizeof text, "%s%s", GOOD, LISTS);
+    snprintf(text, sizeof text, "%s%s", VALID, LISTS);
     ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_OK);
     ck_assert_uint_eq(c->initial_cluster.count, 6);
     ck_assert_str_eq(c->initial_cluster.members[3].address, "d:4");
@@ -125,17 +125,18 @@ START_TEST(without_tls_this_machine_alone_is_served_unless_all_may_be)
     char text[2048];
     char error[256] = "";
     struct config *c = NULL;
-    ck_assert_int_eq(read_text(GOOD, error, sizeof error, &c), ST_OK);
+    ck_assert_int_eq(read_text(VALID, error, sizeof error, &c), ST_OK);
     ck_assert_uint_eq(c->sqs_listen.count + c->sqs_tls_listen.count, 0);
     config_free(c);
     snprintf(text, sizeof text,
              "%spull-listen = 127.0.0.1:1,[::1]:1\npull-tls-listen = 0.0.0.0:2\n",
-             GOOD);
+             VALID);
     ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_OK);
     ck_assert_uint_eq(c->sqs_listen.count, 2);
     ck_assert_str_eq(c->sqs_tls_listen.addresses[0], "0.0.0.0:2");
     config_free(c);
-    snprintf(text, sizeof text, "%spull-listen = 0.0.0.0:1\nallow-plain = yes\n", GOOD);
+    snprintf(text, sizeof text, "%spull-listen = 0.0.0.0:1\nallow-plain = yes\n",
+             VALID);
     ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_OK);
     ck_assert_str_eq(c->sqs_listen.addresses[0], "0.0.0.0:1");
     config_free(c);
@@ -148,7 +149,7 @@ START_TEST(a_setting_is_a_start_value_outside_the_range_of_setcfg_too)
     char error[256] = "";
     struct config *c = NULL;
     snprintf(text, sizeof text, "%smax-messages = 50\nsaved-session-timeout-secs = 2\n",
-             GOOD);
+             VALID);
     ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_OK);
     ck_assert(c->has_setting[SETTING_MAX_MESSAGES]);
     ck_assert_uint_eq(c->settings[SETTING_MAX_MESSAGES], 50);
@@ -200,7 +201,7 @@ START_TEST(a_mistake_names_file_and_line)
     char text[2048];
     char error[256] = "";
     struct config *c = NULL;
-    snprintf(text, sizeof text, "%s%s\n", GOOD, BAD[_i].line);
+    snprintf(text, sizeof text, "%s%s\n", VALID, BAD[_i].line);
     ck_assert_int_ne(read_text(text, error, sizeof error, &c), ST_OK);
     ck_assert_ptr_null(c);
     ck_assert_msg(strstr(error, BAD[_i].what) != NULL, "'%s' is not in '%s'",
@@ -215,7 +216,7 @@ START_TEST(a_missing_key_is_named)
     char text[2048];
     char error[256] = "";
     struct config *c = NULL;
-    snprintf(text, sizeof text, "%s", strchr(GOOD, '\n') + 1);
+    snprintf(text, sizeof text, "%s", strchr(VALID, '\n') + 1);
     ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_INVALID);
     ck_assert_ptr_nonnull(strstr(error, "node-id is missing"));
 }
@@ -226,7 +227,7 @@ START_TEST(two_members_with_one_address_are_refused)
     char text[2048];
     char error[256] = "";
     struct config *c = NULL;
-    snprintf(text, sizeof text, "%sinitial-cluster = 7=b:2\n", GOOD);
+    snprintf(text, sizeof text, "%sinitial-cluster = 7=b:2\n", VALID);
     ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_INVALID);
     ck_assert_ptr_nonnull(
         strstr(error, "initial-cluster: nodes 2 and 7 have the same address b:2"));
@@ -241,7 +242,7 @@ START_TEST(a_line_that_would_be_cut_is_refused)
     char line[300];
     memset(line, 'x', sizeof line);
     line[sizeof line - 1] = '\0';
-    snprintf(text, sizeof text, "%sregion = %s\n", GOOD, line);
+    snprintf(text, sizeof text, "%sregion = %s\n", VALID, line);
     ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_INVALID);
     ck_assert_ptr_nonnull(strstr(error, ":13: the line is too long"));
 }
@@ -253,7 +254,7 @@ START_TEST(a_nul_byte_is_refused_with_its_line)
     char text[2048];
     char error[256] = "";
     struct config *c = NULL;
-    int size = snprintf(text, sizeof text, "%sregion = a.b\nlog-level = info\n", GOOD);
+    int size = snprintf(text, sizeof text, "%sregion = a.b\nlog-level = info\n", VALID);
     *strstr(text, "a.b\n") = '\0';
     ck_assert_int_eq(read_bytes(text, (size_t)size, error, sizeof error, &c),
                      ST_INVALID);
@@ -270,23 +271,22 @@ START_TEST(the_unit_says_as_whom_a_node_runs)
     ck_assert_ptr_nonnull(mkdtemp(root));
     snprintf(mine, sizeof mine, "%s/mine.conf", root);
     snprintf(other, sizeof other, "%s/other.conf", root);
-    folder_put(root, "mine.conf", "%s", "");
-    folder_put(root, "other.conf", "%s", "");
+    dir_put(root, "mine.conf", "%s", "");
+    dir_put(root, "other.conf", "%s", "");
     ck_assert_int_eq(config_user_of_unit(root, mine, &u), ST_NOTFOUND);
-    folder_put(root, "usr/lib/systemd/system/holdfast.service",
-               "[Service]\nExecStart=/usr/sbin/holdfastd --config %s\nUser=queue\n",
-               mine);
+    dir_put(root, "usr/lib/systemd/system/holdfast.service",
+            "[Service]\nExecStart=/usr/sbin/holdfastd --config %s\nUser=queue\n", mine);
     ck_assert_int_eq(config_user_of_unit(root, other, &u), ST_NOTFOUND);
     ck_assert_int_eq(config_user_of_unit(root, mine, &u), ST_OK);
     ck_assert_str_eq(u.name, "queue");
     ck_assert_str_eq(u.cwd, "/");
-    ck_assert_ptr_nonnull(strstr(u.why, "/usr/lib/systemd/system/holdfast.service"));
-    folder_put(root, "etc/systemd/system/holdfast.service.d/override.conf",
-               "[Service]\nUser=changed\nWorkingDirectory=/srv\n");
+    ck_assert_ptr_nonnull(strstr(u.reason, "/usr/lib/systemd/system/holdfast.service"));
+    dir_put(root, "etc/systemd/system/holdfast.service.d/override.conf",
+            "[Service]\nUser=changed\nWorkingDirectory=/srv\n");
     ck_assert_int_eq(config_user_of_unit(root, mine, &u), ST_OK);
     ck_assert_str_eq(u.name, "changed");
     ck_assert_str_eq(u.cwd, "/srv");
-    folder_remove(root);
+    dir_remove(root);
 }
 END_TEST
 

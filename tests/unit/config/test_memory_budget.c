@@ -20,48 +20,48 @@ setup(void)
 static void
 teardown(void)
 {
-    folder_remove(root);
+    dir_remove(root);
 }
 
 START_TEST(the_nearest_limit_of_version_2_counts)
 {
-    folder_put(root, "cgroup", "0::/system.slice/holdfast.service\n");
-    folder_put(root, "mountinfo",
-               "30 23 0:26 / %s/v2 rw - cgroup2 cgroup2 rw,nsdelegate\n", root);
-    folder_put(root, "v2/system.slice/holdfast.service/memory.max", "max\n");
-    folder_put(root, "v2/system.slice/holdfast.service/memory.high", "%llu\n",
-               900ull << 20);
-    folder_put(root, "v2/system.slice/memory.max", "%llu\n", 700ull << 20);
-    folder_put(root, "v2/memory.max", "%llu\n", 800ull << 20);
+    dir_put(root, "cgroup", "0::/system.slice/holdfast.service\n");
+    dir_put(root, "mountinfo",
+            "30 23 0:26 / %s/v2 rw - cgroup2 cgroup2 rw,nsdelegate\n", root);
+    dir_put(root, "v2/system.slice/holdfast.service/memory.max", "max\n");
+    dir_put(root, "v2/system.slice/holdfast.service/memory.high", "%llu\n",
+            900ull << 20);
+    dir_put(root, "v2/system.slice/memory.max", "%llu\n", 700ull << 20);
+    dir_put(root, "v2/memory.max", "%llu\n", 800ull << 20);
     ck_assert_uint_eq(memory_cgroup_limit(root), 700 * MIB);
 }
 END_TEST
 
 START_TEST(so_does_one_of_version_1)
 {
-    folder_put(root, "cgroup", "9:cpu,cpuacct:/other\n4:memory:/a/b\n0::/\n");
-    folder_put(root, "mountinfo",
-               "36 32 0:33 / %s/cpu rw shared:9 - cgroup cgroup rw,cpu,cpuacct\n"
-               "37 32 0:34 / %s/v1 rw shared:9 - cgroup cgroup rw,memory\n"
-               "42 32 0:39 / %s/v2 rw - cgroup2 cgroup2 rw\n",
-               root, root, root);
-    folder_put(root, "cpu/other/memory.limit_in_bytes", "1\n");
-    folder_put(root, "v1/a/b/memory.limit_in_bytes", "9223372036854771712\n");
-    folder_put(root, "v1/a/memory.limit_in_bytes", "%llu\n", 600ull << 20);
+    dir_put(root, "cgroup", "9:cpu,cpuacct:/other\n4:memory:/a/b\n0::/\n");
+    dir_put(root, "mountinfo",
+            "36 32 0:33 / %s/cpu rw shared:9 - cgroup cgroup rw,cpu,cpuacct\n"
+            "37 32 0:34 / %s/v1 rw shared:9 - cgroup cgroup rw,memory\n"
+            "42 32 0:39 / %s/v2 rw - cgroup2 cgroup2 rw\n",
+            root, root, root);
+    dir_put(root, "cpu/other/memory.limit_in_bytes", "1\n");
+    dir_put(root, "v1/a/b/memory.limit_in_bytes", "9223372036854771712\n");
+    dir_put(root, "v1/a/memory.limit_in_bytes", "%llu\n", 600ull << 20);
     ck_assert_uint_eq(memory_cgroup_limit(root), 600 * MIB);
 }
 END_TEST
 
 START_TEST(in_a_container_the_mounted_part_counts)
 {
-    folder_put(root, "cgroup", "4:memory:/docker/1234/inner\n");
-    folder_put(root, "mountinfo",
-               "37 32 0:34 /docker/1234 %s/v1 rw - cgroup cgroup rw,memory\n", root);
-    folder_put(root, "v1/memory.limit_in_bytes", "%llu\n", 600ull << 20);
-    folder_put(root, "v1/inner/memory.limit_in_bytes", "%llu\n", 500ull << 20);
+    dir_put(root, "cgroup", "4:memory:/docker/1234/inner\n");
+    dir_put(root, "mountinfo",
+            "37 32 0:34 /docker/1234 %s/v1 rw - cgroup cgroup rw,memory\n", root);
+    dir_put(root, "v1/memory.limit_in_bytes", "%llu\n", 600ull << 20);
+    dir_put(root, "v1/inner/memory.limit_in_bytes", "%llu\n", 500ull << 20);
     ck_assert_uint_eq(memory_cgroup_limit(root), 500 * MIB);
     /* Not below what is mounted. */
-    folder_put(root, "cgroup", "4:memory:/docker/12345\n");
+    dir_put(root, "cgroup", "4:memory:/docker/12345\n");
     ck_assert_uint_eq(memory_cgroup_limit(root), 600 * MIB);
 }
 END_TEST
@@ -72,8 +72,8 @@ START_TEST(without_a_group_there_is_the_machine)
     ck_assert_uint_eq(memory_cgroup_limit(root), UINT64_MAX);
     memory_find(root, 64, &m);
     ck_assert_uint_gt(m.limit_bytes, 0);
-    ck_assert_uint_lt(m.messages_bytes + m.net.unread_bytes + m.net.unanswered_bytes +
-                          m.net.strangers_bytes,
+    ck_assert_uint_lt(m.messages_bytes + m.net.pending_output_bytes +
+                          m.net.pending_request_bytes + m.net.preauth_bytes,
                       m.limit_bytes);
 }
 END_TEST
@@ -81,12 +81,12 @@ END_TEST
 START_TEST(memory_is_short_until_some_is_free)
 {
     const struct memory m = {.limit_bytes = 800, .address_bytes = UINT64_MAX};
-    ck_assert(!memory_is_short(&m, &(struct memory_use){700, 9999}, false));
-    ck_assert(memory_is_short(&m, &(struct memory_use){701, 9999}, false));
-    ck_assert(memory_is_short(&m, &(struct memory_use){601, 9999}, true));
-    ck_assert(!memory_is_short(&m, &(struct memory_use){600, 9999}, true));
+    ck_assert(!memory_has_pressure(&m, &(struct memory_use){700, 9999}, false));
+    ck_assert(memory_has_pressure(&m, &(struct memory_use){701, 9999}, false));
+    ck_assert(memory_has_pressure(&m, &(struct memory_use){601, 9999}, true));
+    ck_assert(!memory_has_pressure(&m, &(struct memory_use){600, 9999}, true));
     const struct memory narrow = {.limit_bytes = 800, .address_bytes = 1600};
-    ck_assert(memory_is_short(&narrow, &(struct memory_use){100, 1501}, false));
+    ck_assert(memory_has_pressure(&narrow, &(struct memory_use){100, 1501}, false));
 }
 END_TEST
 

@@ -10,7 +10,7 @@ main(void)
     srunner_add_suite(runner, table_suite());
     srunner_add_suite(runner, terminal_suite());
     srunner_add_suite(runner, progress_suite());
-    srunner_add_suite(runner, answer_suite());
+    srunner_add_suite(runner, reply_suite());
     srunner_add_suite(runner, exit_suite());
     srunner_add_suite(runner, login_suite());
     srunner_run_all(runner, CK_NORMAL);

@@ -4,7 +4,7 @@
 
 #include <check.h>
 
-Suite *answer_suite(void);
+Suite *reply_suite(void);
 Suite *exit_suite(void);
 Suite *login_suite(void);
 Suite *options_suite(void);

@@ -33,7 +33,7 @@ static const struct {
 
 START_TEST(a_login_is_found_in_what_was_printed)
 {
-    struct login login = {.username = ""};
+    struct client_login login = {.username = ""};
     bool is_found =
         login_of_role(slice_from_text(CASES[_i].text), CASES[_i].role, &login);
     ck_assert(is_found == (CASES[_i].username != NULL));

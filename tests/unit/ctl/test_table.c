@@ -15,13 +15,13 @@ START_TEST(every_row_can_run_the_ways_that_it_names)
 {
     FOR_EACH(c)
     {
-        ck_assert_msg(c->ways != 0, "%s: no way", c->noun);
-        ck_assert_msg(((c->ways & ON_WSS) != 0) ==
-                          (c->wss_cb != NULL || c->right == RIGHT_BY_NAME),
+        ck_assert_msg(c->transports != 0, "%s: no way", c->noun);
+        ck_assert_msg(((c->transports & ON_WSS) != 0) ==
+                          (c->wss_cb != NULL || c->permission == PERMISSION_BY_NAME),
                       "%s %s: wss_cb goes with ON_WSS", c->noun, c->verb);
-        ck_assert_msg((c->ways & ON_MACHINE) == 0 || c->run_cb != NULL,
+        ck_assert_msg((c->transports & ON_MACHINE) == 0 || c->run_cb != NULL,
                       "%s %s: run_cb goes with ON_MACHINE", c->noun, c->verb);
-        ck_assert_msg(c->ways != ON_WSS || c->run_cb == NULL,
+        ck_assert_msg(c->transports != ON_WSS || c->run_cb == NULL,
                       "%s %s: run_cb is never called", c->noun, c->verb);
         ck_assert(c->max_args < 0 || c->min_args <= c->max_args);
         ck_assert_msg((c->max_args == 0) == (c->arguments[0] == '\0'),
@@ -34,12 +34,14 @@ START_TEST(a_right_fits_the_way)
 {
     FOR_EACH(c)
     {
-        bool is_client = c->right == RIGHT_LOGIN || c->right == RIGHT_ADMIN ||
-                         c->right == RIGHT_BY_NAME;
-        ck_assert_msg(is_client == ((c->ways & ON_WSS) != 0), "%s %s", c->noun,
+        bool is_client = c->permission == PERMISSION_LOGIN ||
+                         c->permission == PERMISSION_ADMIN ||
+                         c->permission == PERMISSION_BY_NAME;
+        ck_assert_msg(is_client == ((c->transports & ON_WSS) != 0), "%s %s", c->noun,
                       c->verb);
-        ck_assert_msg((c->right == RIGHT_ANY) == (c->ways == ON_MACHINE), "%s %s",
-                      c->noun, c->verb);
+        ck_assert_msg((c->permission == PERMISSION_ANY) ==
+                          (c->transports == ON_MACHINE),
+                      "%s %s", c->noun, c->verb);
     }
 }
 END_TEST

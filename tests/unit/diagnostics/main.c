@@ -7,7 +7,7 @@ int
 main(void)
 {
     SRunner *runner = srunner_create(suite_problems());
-    srunner_add_suite(runner, suite_survey());
+    srunner_add_suite(runner, suite_monitor());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);
     srunner_free(runner);

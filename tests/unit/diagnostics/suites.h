@@ -5,6 +5,6 @@
 #include <check.h>
 
 Suite *suite_problems(void);
-Suite *suite_survey(void);
+Suite *suite_monitor(void);
 
 #endif

@@ -9,7 +9,7 @@
 #include <string.h>
 
 static struct world w;
-static struct survey survey;
+static struct monitor monitor;
 static struct report report;
 static struct bytes out;
 
@@ -20,24 +20,24 @@ pass(uint64_t ms)
     world_tick(&w, ms);
     world_commit(&w);
     world_drain(&w);
-    survey_queues(&survey, w.state, w.b, broker_cluster_time_ms(w.b));
+    monitor_queues(&monitor, w.state, w.b, broker_cluster_time_ms(w.b));
 }
 
 static void
 setup(void)
 {
     calls_begin(&w);
-    survey_init(&survey);
-    survey_cluster(&survey,
-                   &(struct cluster_facts){.is_serving = true, .has_room = true},
-                   WORLD_WALL_MS);
+    monitor_init(&monitor);
+    monitor_cluster(
+        &monitor, &(struct cluster_sample){.is_serving = true, .has_disk_space = true},
+        WORLD_WALL_MS);
     pass(0);
 }
 
 static void
 teardown(void)
 {
-    survey_clear(&survey);
+    monitor_clear(&monitor);
     bytes_fini(&out);
     calls_end(&w);
 }
@@ -53,7 +53,7 @@ always_cb(const void *ctx, const struct queue *q)
 static struct report *
 new_report(void)
 {
-    report = (struct report){.survey = &survey,
+    report = (struct report){.monitor = &monitor,
                              .state = w.state,
                              .broker = w.b,
                              .now_ms = broker_cluster_time_ms(w.b),
@@ -66,43 +66,43 @@ new_report(void)
 
 /* part has ' for ". */
 static void
-expect(const char *part)
+expect(const char *lq)
 {
     bytes_put_u8(&out, 0);
     for (size_t i = 0; i < out.size; i++)
         out.data[i] = out.data[i] == '"' ? '\'' : out.data[i];
     const char *all = (const char *)out.data;
-    ck_assert_msg(strstr(all, part) != NULL, "no %s in %.3000s", part, all);
+    ck_assert_msg(strstr(all, lq) != NULL, "no %s in %.3000s", lq, all);
 }
 
 START_TEST(minutes_have_their_rates_and_none_before_the_first_reading)
 {
-    struct trend_reading reading = {WORLD_WALL_MS + 30000, {500, 500, 500}};
-    struct trend t;
-    trend_init(&t, &reading);
+    struct rates_reading reading = {WORLD_WALL_MS + 30000, {500, 500, 500}};
+    struct rates t;
+    rates_init(&t, &reading);
     for (int second = 0; second < 90; second++) {
         reading.at_ms += 1000;
         reading.totals[FLOW_IN] += 4;
         reading.totals[FLOW_DEAD] += second == 40;
-        trend_add(&t, &reading);
+        rates_add(&t, &reading);
     }
-    ck_assert_double_eq_tol(trend_rate(&t, FLOW_IN), 4, 0.001);
-    trend_put_history(&new_report()->w, &t, 4);
+    ck_assert_double_eq_tol(rates_rate(&t, FLOW_IN), 4, 0.001);
+    rates_put_history(&new_report()->w, &t, 4);
     expect("{'in':[null,4.00,4.00,4.00],'out':[null,0,0,0],'dead':[null,0,1,0]}");
     for (int second = 0; second < 3600; second++) {
         reading.at_ms += 1000;
-        trend_add(&t, &reading);
-        ck_assert(second < 10 || trend_rate(&t, FLOW_IN) < 0.001);
+        rates_add(&t, &reading);
+        ck_assert(second < 10 || rates_rate(&t, FLOW_IN) < 0.001);
     }
-    trend_put_history(&new_report()->w, &t, 3);
+    rates_put_history(&new_report()->w, &t, 3);
     expect("{'in':[0,0,0],'out':[0,0,0],'dead':[0,0,0]}");
-    trend_fini(&t);
+    rates_fini(&t);
 }
 END_TEST
 
 START_TEST(a_queue_lacks_a_consumer_then_grows_then_has_a_stuck_one)
 {
-    send_many(&w, 2 * CALL_ENTRIES);
+    send_many(&w, 2 * API_ENTRIES);
     pass(MINUTE_MS / 2);
     report_problems(new_report(), NULL, NULL);
     expect("'problem_count':0");
@@ -110,7 +110,7 @@ START_TEST(a_queue_lacks_a_consumer_then_grows_then_has_a_stuck_one)
     report_problems(new_report(), NULL, NULL);
     expect("[{'kind':'no-consumer','severity':'warn','queue':'demo'");
     subscribe(&w, 5);
-    send_many(&w, 4 * CALL_ENTRIES);
+    send_many(&w, 4 * API_ENTRIES);
     pass(MINUTE_MS);
     report_problems(new_report(), NULL, NULL);
     expect("[{'kind':'growing'");
@@ -138,8 +138,8 @@ START_TEST(the_worst_queues_are_listed_and_the_rest_is_summed)
     create_queue(&w, "demo");
     send_text(&w, "x", 0);
     pass(1000);
-    ck_assert_uint_eq(survey.queues.count, 61);
-    ck_assert_ptr_null(survey_next(&survey, NULL)->trend.minutes);
+    ck_assert_uint_eq(monitor.queues.count, 61);
+    ck_assert_ptr_null(monitor_next(&monitor, NULL)->rates.minutes);
     report_queues(new_report(), "");
     expect("'queues':[{'queue':'demo','kind':'queue','waiting':1,");
     expect("'total':{'queues':61,'waiting':1,'held':0,'dead':0,'delayed':0,'in':1.00,");
@@ -154,25 +154,25 @@ START_TEST(a_long_queue_is_sampled_and_searched_in_steps)
     struct search search = {
         .queue = world_queue(&w), .match = slice_from_text("needle"), .count = 10};
     struct uuid after;
-    send_many(&w, (SEARCH_LOOKED_MOST / CALL_ENTRIES + 1) * CALL_ENTRIES);
+    send_many(&w, (SEARCH_SCANNED_MAX / API_ENTRIES + 1) * API_ENTRIES);
     send_text(&w, "a needle", 0);
     pass(1000);
     report_queue(new_report(), search.queue);
     expect("'count':5000}],'looked':5000,'of':50");
-    messages_put_page(&new_report()->w, w.state, w.b, &search);
+    browse_put_page(&new_report()->w, w.state, w.b, &search);
     struct slice next =
         slice_of(out.data + out.size - 1 - UUID_TEXT_SIZE, UUID_TEXT_SIZE);
     ck_assert_int_eq(uuid_parse(next, &after), ST_OK);
     expect("'messages':[],'looked':5000,'next':");
     search.after = &after;
-    messages_put_page(&new_report()->w, w.state, w.b, &search);
+    browse_put_page(&new_report()->w, w.state, w.b, &search);
     expect("'body':'a needle'");
     ck_assert_ptr_null(strstr((const char *)out.data, "'next'"));
 }
 END_TEST
 
 Suite *
-suite_survey(void)
+suite_monitor(void)
 {
     Suite *suite = suite_create("survey");
     TCase *tc = tcase_create("survey");

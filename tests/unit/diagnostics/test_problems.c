@@ -9,26 +9,26 @@
 #define GIB         (UINT64_C(1) << 30)
 #define ROWS(table) ((int)(sizeof table / sizeof table[0]))
 
-static const struct cluster_facts TWO_OF_THREE = {
-    .node = 1, .is_serving = true, .voters = 3, .voters_reached = 2};
+static const struct cluster_sample TWO_OF_THREE = {
+    .node = 1, .is_serving = true, .voters = 3, .voters_connected = 2};
 
 /* expected: severity, kind and text of each problem; "": there is none. */
 static void
-expect(const struct problems *p, struct subject of, const char *expected)
+expect(const struct problems *p, struct problem_subject of, const char *expected)
 {
     struct bytes all = {0};
     of.now_ms = NOW;
     of.cluster = &TWO_OF_THREE;
     for (enum problem_kind kind = 0; kind < PROBLEM_KIND_COUNT; kind++) {
-        struct sentences s;
+        struct problem_text s;
         if (p->severity[kind] == SEVERITY_NONE)
             continue;
-        sentences_init(&s, kind, &of);
+        problem_text_init(&s, kind, &of);
         ck_assert(s.cause.size > 0 && s.next != NULL && p->worst == p->severity[kind]);
         bytes_printf(&all, "%s %s: %.*s", severity_name(p->severity[kind]),
                      problem_kind_name(kind), (int)s.text.size,
                      (const char *)s.text.data);
-        sentences_fini(&s);
+        problem_text_fini(&s);
     }
     bytes_put_u8(&all, 0);
     ck_assert_str_eq((const char *)all.data, expected);
@@ -36,7 +36,7 @@ expect(const struct problems *p, struct subject of, const char *expected)
 }
 
 static const struct {
-    struct queue_facts facts;
+    struct queue_sample facts;
     const char *expected;
 } QUEUES[] = {
     {{.waiting = 1204, .oldest_age_ms = MINUTE_MS - 1}, ""},
@@ -44,7 +44,7 @@ static const struct {
      "warn no-consumer: 1,204 messages waiting, and no consumer."},
     {{.waiting = 1, .oldest_age_ms = MINUTE_MS, .polls = 1}, ""},
     {{.waiting = 1, .oldest_age_ms = MINUTE_MS, .delivered_ms = NOW - 1000}, ""},
-    {{.waiting = 99, .oldest_age_ms = DAY, .has_strays = true}, ""},
+    {{.waiting = 99, .oldest_age_ms = DAY, .has_foreign_dead_letter = true}, ""},
     {{.waiting = 9, .oldest_age_ms = MINUTE_MS, .consumers = 1}, ""},
     {{.waiting = 15,
       .oldest_age_ms = DAY,
@@ -57,11 +57,11 @@ static const struct {
     {{.messages_percent = 79, .memory_percent = 79}, ""},
     {{.messages_percent = 80}, "warn nearly-full: 80% full."},
     {{.memory_percent = 98}, "wrong nearly-full: 98% full."},
-    {{.dead = 19, .died_ms = NOW}, "warn dead-letters: 19 dead letters."},
-    {{.dead = 20, .died_ms = NOW}, "wrong dead-letters: 20 dead letters."},
-    {{.dead = 20, .died_ms = NOW - HOUR_MS}, ""},
-    {{.died_ms = NOW}, ""},
-    {{.dead_elsewhere = 50, .died_ms = NOW},
+    {{.dead = 19, .dead_lettered_ms = NOW}, "warn dead-letters: 19 dead letters."},
+    {{.dead = 20, .dead_lettered_ms = NOW}, "wrong dead-letters: 20 dead letters."},
+    {{.dead = 20, .dead_lettered_ms = NOW - HOUR_MS}, ""},
+    {{.dead_lettered_ms = NOW}, ""},
+    {{.dead_elsewhere = 50, .dead_lettered_ms = NOW},
      "warn dead-letters: Messages have died within the last hour."},
     {{.slowest_age_ms = 15 * MINUTE_MS - 1}, ""},
     {{.slowest_age_ms = 15 * MINUTE_MS, .slowest_session = 7},
@@ -73,30 +73,31 @@ static const struct {
     {{.missed = 3, .missed_ms = NOW},
      "wrong missed: Has missed 3 messages of its topic so far."},
     {{.missed = 3, .missed_ms = NOW - HOUR_MS}, ""},
-    {{.run_failed_ms = NOW, .run_moved = 2, .run_failure = FAILURE_TARGET_FULL},
+    {{.task_failed_ms = NOW, .task_moved = 2, .task_failure = FAILURE_TARGET_FULL},
      "warn task-failed: Its last run failed after 2 messages."},
-    {{.run_failed_ms = NOW - HOUR_MS}, ""},
+    {{.task_failed_ms = NOW - HOUR_MS}, ""},
 };
 
 START_TEST(a_queue_is_judged_by_its_facts)
 {
     struct problems p = {0};
-    problems_judge_queue(&p, &QUEUES[_i].facts, NOW);
-    expect(&p, (struct subject){.queue = &QUEUES[_i].facts}, QUEUES[_i].expected);
+    problems_check_queue(&p, &QUEUES[_i].facts, NOW);
+    expect(&p, (struct problem_subject){.queue = &QUEUES[_i].facts},
+           QUEUES[_i].expected);
 }
 END_TEST
 
 #define HEALTH(...)                                                                    \
     {                                                                                  \
-        .is_reached = true, .health = { __VA_ARGS__ }                                  \
+        .is_connected = true, .health = { __VA_ARGS__ }                                \
     }
 
 static const struct {
-    struct node_facts facts;
+    struct node_sample facts;
     const char *expected;
 } NODES[] = {
-    {{.is_reached = true, .lag_ms = 4999}, ""},
-    {{.is_reached = true, .lag_ms = 5000},
+    {{.is_connected = true, .lag_ms = 4999}, ""},
+    {{.is_connected = true, .lag_ms = 5000},
      "warn node-behind: At least 5 seconds behind the leader."},
     {{.is_voter = true, .lag_ms = 5000},
      "wrong node-down: Not reachable, which leaves 2 of 3 voting nodes."},
@@ -115,7 +116,7 @@ static const struct {
      "wrong clock-skew: The clock is 24 hours behind the rest of the cluster."},
     {HEALTH([HEALTH_MEMORY_PERCENT] = 80),
      "warn memory: 80% of the memory for messages is in use."},
-    {HEALTH([HEALTH_MEMORY_SHORT] = 1, [HEALTH_MEMORY_BYTES] = 16 * GIB),
+    {HEALTH([HEALTH_MEMORY_PRESSURE] = 1, [HEALTH_MEMORY_BYTES] = 16 * GIB),
      "wrong memory: Nearly all of its 16 GiB of memory are in use."},
     {HEALTH([HEALTH_CLIENT_CERTIFICATE_MS] = NOW + 14 * DAY), ""},
     {HEALTH([HEALTH_CLIENT_CERTIFICATE_MS] = NOW + 13 * DAY),
@@ -131,23 +132,24 @@ static const struct {
 START_TEST(a_node_is_judged_by_its_facts)
 {
     struct problems p = {0};
-    problems_judge_node(&p, &NODES[_i].facts, NOW);
-    expect(&p, (struct subject){.node = &NODES[_i].facts}, NODES[_i].expected);
+    problems_check_node(&p, &NODES[_i].facts, NOW);
+    expect(&p, (struct problem_subject){.node = &NODES[_i].facts}, NODES[_i].expected);
 }
 END_TEST
 
 START_TEST(a_problem_keeps_its_beginning_until_it_ends)
 {
-    const struct cluster_facts well = {.is_serving = true, .has_room = true};
+    const struct cluster_sample well = {.is_serving = true, .has_disk_space = true};
     struct problems p = {0};
-    problems_judge_cluster(&p, &TWO_OF_THREE, NOW);
-    problems_judge_cluster(&p, &TWO_OF_THREE, NOW + 1);
-    expect(&p, (struct subject){0}, "wrong no-room: Durable messages are refused.");
-    ck_assert_uint_eq(p.since_ms[PROBLEM_NO_ROOM], NOW);
-    problems_judge_cluster(&p, &well, NOW + 2);
+    problems_check_cluster(&p, &TWO_OF_THREE, NOW);
+    problems_check_cluster(&p, &TWO_OF_THREE, NOW + 1);
+    expect(&p, (struct problem_subject){0},
+           "wrong no-room: Durable messages are refused.");
+    ck_assert_uint_eq(p.since_ms[PROBLEM_NO_DISK_SPACE], NOW);
+    problems_check_cluster(&p, &well, NOW + 2);
     ck_assert_int_eq(p.worst, SEVERITY_NONE);
-    problems_judge_cluster(&p, &TWO_OF_THREE, NOW + 3);
-    ck_assert_uint_eq(p.since_ms[PROBLEM_NO_ROOM], NOW + 3);
+    problems_check_cluster(&p, &TWO_OF_THREE, NOW + 3);
+    ck_assert_uint_eq(p.since_ms[PROBLEM_NO_DISK_SPACE], NOW + 3);
 }
 END_TEST
 

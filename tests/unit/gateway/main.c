@@ -12,7 +12,7 @@ main(void)
     srunner_add_suite(runner, down_suite());
     srunner_add_suite(runner, channel_suite());
     srunner_add_suite(runner, stay_suite());
-    srunner_add_suite(runner, hub_suite());
+    srunner_add_suite(runner, gateway_leader_suite());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);
     srunner_free(runner);

@@ -42,56 +42,56 @@ describe_message(char *word, size_t size, const struct blob *body, uint32_t body
 }
 
 static void
-describe_call(char *word, size_t size, const struct call *call)
+describe_call(char *word, size_t size, const struct api_request *api_request)
 {
-    if (call->verb == CALL_SEND)
-        rig.replied = call->results[0].id;
-    if (call->code != 0 || (call->results != NULL && call->results[0].code != 0))
+    if (api_request->operation == API_SEND)
+        rig.replied = api_request->results[0].id;
+    if (api_request->code != 0 ||
+        (api_request->results != NULL && api_request->results[0].code != 0))
         (void)snprintf(word, size, "refused");
-    if (call->message_count == 0)
+    if (api_request->message_count == 0)
         return;
-    describe_message(word, size, call->messages->body,
-                     call->messages->fields.body_size);
-    rig.delivered = call->messages->handle.id;
-    rig.lease = call->messages->handle.lease;
+    describe_message(word, size, api_request->messages->body,
+                     api_request->messages->fields.body_size);
+    rig.delivered = api_request->messages->handle.id;
+    rig.lease = api_request->messages->handle.lease;
 }
 
 static void
-note_told(struct bytes *told, const struct parcel *parcel)
+note_reported(struct bytes *reported, const struct rpc_msg *rpc)
 {
-    static const char *const words[PARCEL_ATTACH] = {
-        [PARCEL_NOTICE] = "notice",   [PARCEL_PUSH] = "push",
-        [PARCEL_DRAINED] = "drained", [PARCEL_PROBE] = "probe",
-        [PARCEL_CLOSE] = "close",
+    static const char *const words[RPC_REATTACH] = {
+        [RPC_REVOCATION] = "notice", [RPC_PUSH] = "push",   [RPC_DRAINED] = "drained",
+        [RPC_PROBE] = "probe",       [RPC_CLOSE] = "close",
     };
-    const struct request *r = (const void *)parcel;
-    const struct delivery *d = (const void *)parcel;
+    const struct request *r = (const void *)rpc;
+    const struct delivery *d = (const void *)rpc;
     char word[32] = "ok", line[64];
-    if (parcel->kind == PARCEL_CALL) {
-        describe_call(word, sizeof word, (const void *)parcel);
-    } else if (parcel->kind == PARCEL_DELIVERY) {
+    if (rpc->kind == RPC_API_REQUEST) {
+        describe_call(word, sizeof word, (const void *)rpc);
+    } else if (rpc->kind == RPC_DELIVERY) {
         describe_message(word, sizeof word, d->body, d->fields.body_size);
         rig.delivered = d->id;
-    } else if (!parcel_is_asked(parcel->kind)) {
-        (void)snprintf(word, sizeof word, "%s", words[parcel->kind]);
+    } else if (!rpc_is_request(rpc->kind)) {
+        (void)snprintf(word, sizeof word, "%s", words[rpc->kind]);
     } else if (r->reply.code != 0) {
         (void)snprintf(word, sizeof word, "refused");
     } else if (!uuid_is_zero(&r->reply.id)) {
         rig.replied = r->reply.id;
     }
-    (void)snprintf(line, sizeof line, "%s%u:%s", told->size > 0 ? " " : "",
-                   (unsigned)parcel->conn, word);
-    bytes_put_text(told, line);
+    (void)snprintf(line, sizeof line, "%s%u:%s", reported->size > 0 ? " " : "",
+                   (unsigned)rpc->conn, word);
+    bytes_put_text(reported, line);
 }
 
 const char *
-rig_told(int node)
+rig_reported(int node)
 {
     static char text[512];
     rig_run(MOMENT_MS);
-    bytes_put_u8(&rig.told[node], 0);
-    (void)snprintf(text, sizeof text, "%s", (const char *)rig.told[node].data);
-    bytes_clear(&rig.told[node]);
+    bytes_put_u8(&rig.reported[node], 0);
+    (void)snprintf(text, sizeof text, "%s", (const char *)rig.reported[node].data);
+    bytes_clear(&rig.reported[node]);
     return text;
 }
 
@@ -101,18 +101,18 @@ static void
 turn(struct one *n)
 {
     uint64_t now_ms = rig.three.now_ms;
-    struct mail_chain out = {0};
+    struct mail_list out = {0};
     struct verify verify;
     replica_tick(n->replica, now_ms, one_wall(n));
-    while (n->is_serving && replica_takes_requests(n->replica) &&
+    while (n->is_serving && replica_accepts_requests(n->replica) &&
            broker_take_verify(replica_broker(n->replica), &verify))
         broker_verified(replica_broker(n->replica), verify.conn, true);
-    replica_end_turn(n->replica, now_ms);
+    replica_end_iteration(n->replica, now_ms);
     memdisk_deliver(&n->disk, replica_rlog(n->replica), now_ms);
-    replica_take_parcels(n->replica, now_ms, &out);
+    replica_take_rpcs(n->replica, now_ms, &out);
     for (const struct mail *mail = out.first; mail != NULL; mail = mail->next)
-        note_told(&rig.told[n->id], (const void *)mail);
-    parcel_chain_free(&out);
+        note_reported(&rig.reported[n->id], (const void *)mail);
+    rpc_list_free(&out);
 }
 
 static void
@@ -210,7 +210,7 @@ rig_end(void)
         ck_assert_uint_eq(n->differences, 0);
         if (n->is_serving)
             ck_assert_pstr_eq(broker_check(replica_broker(n->replica)), NULL);
-        bytes_fini(&rig.told[node]);
+        bytes_fini(&rig.reported[node]);
     }
     three_end(&rig.three);
 }
@@ -218,20 +218,20 @@ rig_end(void)
 /* --- What clients ask --- */
 
 void
-rig_ask(int node, void *parcel)
+rig_ask(int node, void *rpc)
 {
-    replica_handle(rig_replica(node), parcel);
+    replica_handle(rig_replica(node), rpc);
 }
 
 void
 rig_close(int node, uint64_t conn)
 {
-    struct signal closed = {.parcel = {.conn = conn, .kind = PARCEL_CLOSED}};
+    struct signal closed = {.rpc = {.conn = conn, .kind = RPC_CLOSED}};
     rig_ask(node, mem_copy(&closed, sizeof closed));
 }
 
 struct request *
-rig_request(enum parcel_kind kind, uint64_t conn)
+rig_request(enum rpc_kind kind, uint64_t conn)
 {
     return request_new(kind, conn, slice_of(NULL, 0));
 }
@@ -239,7 +239,7 @@ rig_request(enum parcel_kind kind, uint64_t conn)
 struct request *
 rig_login(uint64_t conn, enum login_role role)
 {
-    struct request *r = rig_request(PARCEL_LOGIN, conn);
+    struct request *r = rig_request(RPC_LOGIN, conn);
     r->login->queue = rig_queue(HOME)->number;
     r->login->role = role;
     r->login->has_capacity = role == ROLE_SUBSCRIBER;
@@ -248,10 +248,10 @@ rig_login(uint64_t conn, enum login_role role)
 }
 
 struct request *
-rig_link(uint64_t conn, bool is_taking)
+rig_link(uint64_t conn, bool is_presettled)
 {
-    struct request *r = rig_request(PARCEL_LOGIN, conn);
-    r->login->link = (struct link_fields){4, "demo", .is_taking = is_taking};
+    struct request *r = rig_request(RPC_LOGIN, conn);
+    r->login->link = (struct link_fields){4, "demo", .is_presettled = is_presettled};
     r->login->role = ROLE_SUBSCRIBER;
     return r;
 }
@@ -259,7 +259,7 @@ rig_link(uint64_t conn, bool is_taking)
 struct request *
 rig_message(uint64_t conn, const char *body)
 {
-    struct request *r = rig_request(PARCEL_PUBLISH, conn);
+    struct request *r = rig_request(RPC_PUBLISH, conn);
     r->publish.fields = message_fields_default();
     ck_assert(publish_set_parts(
         &r->publish, &(struct publish_parts){.body = slice_from_text(body)}));
@@ -269,7 +269,7 @@ rig_message(uint64_t conn, const char *body)
 struct request *
 rig_settle(uint64_t conn, struct uuid id, enum outcome outcome)
 {
-    struct request *r = rig_request(PARCEL_SETTLE, conn);
+    struct request *r = rig_request(RPC_SETTLE, conn);
     r->settle = (struct settle_fields){id, .has_id = true, .outcome = outcome};
     return r;
 }
@@ -277,7 +277,7 @@ rig_settle(uint64_t conn, struct uuid id, enum outcome outcome)
 struct request *
 rig_credit(uint64_t conn, uint64_t limit, uint64_t drain)
 {
-    struct request *r = rig_request(PARCEL_CAPACITY, conn);
+    struct request *r = rig_request(RPC_CAPACITY, conn);
     r->credit = (struct credit_fields){limit, drain};
     return r;
 }
@@ -285,27 +285,28 @@ rig_credit(uint64_t conn, uint64_t limit, uint64_t drain)
 struct request *
 rig_admin(uint64_t conn, enum admin_command command)
 {
-    struct request *r = rig_request(PARCEL_ADMIN, conn);
+    struct request *r = rig_request(RPC_ADMIN, conn);
     r->admin->command = command;
     return r;
 }
 
-struct call *
+struct api_request *
 rig_receive(uint64_t conn)
 {
-    struct call *call = call_new(CALL_RECEIVE, conn, slice_from_text("demo"), 1);
-    call->has_wait = call->has_lease = true;
-    call->wait_secs = call->lease_secs = 20;
-    return call;
+    struct api_request *api_request =
+        api_request_new(API_RECEIVE, conn, slice_from_text("demo"), 1);
+    api_request->has_wait = api_request->has_lease = true;
+    api_request->wait_secs = api_request->lease_secs = 20;
+    return api_request;
 }
 
 void
 rig_expect_ok(int node, struct request *r)
 {
     char ok[32];
-    (void)snprintf(ok, sizeof ok, "%u:ok", (unsigned)r->parcel.conn);
+    (void)snprintf(ok, sizeof ok, "%u:ok", (unsigned)r->rpc.conn);
     rig_ask(node, r);
-    expect_told(node, ok);
+    expect_reported(node, ok);
 }
 
 void

@@ -15,7 +15,7 @@ struct rig {
     struct three three;
     enum rig_frames loses[NODES + 1][NODES + 1]; /* from, to */
     uint64_t bytes[NODES + 1][NODES + 1];        /* that have arrived */
-    struct bytes told[NODES + 1];
+    struct bytes reported[NODES + 1];
     struct uuid replied;   /* the id in the last reply or result that had one */
     struct uuid delivered; /* of the last message that was given */
     uint32_t lease;        /* its lease, if a call has received it */
@@ -36,24 +36,24 @@ enum status rig_batch_status(uint64_t batch);
 uint64_t rig_create(const char *name);
 
 /* These hand a parcel in, and no time passes. */
-void rig_ask(int node, void *parcel);
+void rig_ask(int node, void *rpc);
 void rig_close(int node, uint64_t conn);
-struct request *rig_request(enum parcel_kind kind, uint64_t conn);
+struct request *rig_request(enum rpc_kind kind, uint64_t conn);
 struct request *rig_login(uint64_t conn, enum login_role role);
-struct request *rig_link(uint64_t conn, bool is_taking);
+struct request *rig_link(uint64_t conn, bool is_presettled);
 struct request *rig_message(uint64_t conn, const char *body);
 struct request *rig_settle(uint64_t conn, struct uuid id, enum outcome outcome);
 struct request *rig_credit(uint64_t conn, uint64_t limit, uint64_t drain);
 struct request *rig_admin(uint64_t conn, enum admin_command command);
-struct call *rig_receive(uint64_t conn);
+struct api_request *rig_receive(uint64_t conn);
 
 /* Runs for a moment. What that node's clients were told since the last time: "1:ok 2:got(a)
  * 1:203 1:close". Static. */
-const char *rig_told(int node);
-#define expect_told(node, text)                                                        \
+const char *rig_reported(int node);
+#define expect_reported(node, text)                                                    \
     do {                                                                               \
-        const char *told_ = rig_told(node);                                            \
-        ck_assert_str_eq(told_, text);                                                 \
+        const char *reported_ = rig_reported(node);                                    \
+        ck_assert_str_eq(reported_, text);                                             \
     } while (0)
 
 /* These wait for the success. */

@@ -6,7 +6,7 @@
 
 Suite *channel_suite(void);
 Suite *down_suite(void);
-Suite *hub_suite(void);
+Suite *gateway_leader_suite(void);
 Suite *stay_suite(void);
 Suite *up_suite(void);
 

@@ -7,10 +7,10 @@
 
 #include <string.h>
 
-#define BEAT_MS 200
-#define ON_LINK 256
-#define HUB     0
-#define GATEWAY 1
+#define BEAT_MS        200
+#define ON_LINK        256
+#define GATEWAY_LEADER 0
+#define GATEWAY        1
 
 struct end {
     struct gateway_sender sender;
@@ -31,8 +31,9 @@ send_cb(void *ctx, uint64_t peer, const struct rlog_frame *frame)
     struct end *e = ctx;
     (void)peer;
     ck_assert_uint_lt(e->sent_count, ON_LINK);
-    e->sent[e->sent_count++] = blob_copy(frame->head);
-    longest_bytes = frame->head.size > longest_bytes ? frame->head.size : longest_bytes;
+    e->sent[e->sent_count++] = blob_copy(frame->header);
+    longest_bytes =
+        frame->header.size > longest_bytes ? frame->header.size : longest_bytes;
 }
 
 static struct codec_message
@@ -80,12 +81,12 @@ put_body(struct blob *body, uint8_t durability)
 {
     struct delivery *d = mem_alloc(sizeof *d);
     *d =
-        (struct delivery){.parcel = {.conn = put_count++, .kind = PARCEL_DELIVERY},
+        (struct delivery){.rpc = {.conn = put_count++, .kind = RPC_DELIVERY},
                           .has_id = true,
                           .body = blob_get(body),
                           .fields = {.body_size = body->size, .durability = durability},
                           .deliveries = body->data[0]};
-    channel_put(&ends[HUB].channel, &d->parcel);
+    channel_put(&ends[GATEWAY_LEADER].channel, &d->rpc);
 }
 
 /* So many with one body, which is made of the byte that they have as deliveries. */
@@ -102,19 +103,20 @@ put(unsigned count, size_t size_bytes, uint8_t durability)
 static void
 flush(int end)
 {
-    const struct gateway_head head = {.type = end == HUB ? GATEWAY_DOWN : GATEWAY_UP,
-                                      .spoken = end == HUB ? spoken : 0};
-    channel_flush(&ends[end].channel, &head, now_ms);
+    const struct gateway_header header = {
+        .type = end == GATEWAY_LEADER ? GATEWAY_DOWN : GATEWAY_UP,
+        .delivered_index = end == GATEWAY_LEADER ? spoken : 0};
+    channel_flush(&ends[end].channel, &header, now_ms);
 }
 
 /* It stays on the link. */
 static void
 arrive(int from, size_t i)
 {
-    struct gateway_head head;
+    struct gateway_header header;
     struct blob *frame = blob_copy(blob_slice(ends[from].sent[i]));
-    ck_assert_int_eq(gateway_frame_read(blob_slice(frame), &head), ST_OK);
-    ck_assert_int_eq(channel_receive(&ends[!from].channel, &head, frame, now_ms),
+    ck_assert_int_eq(gateway_frame_read(blob_slice(frame), &header), ST_OK);
+    ck_assert_int_eq(channel_receive(&ends[!from].channel, &header, frame, now_ms),
                      ST_OK);
     blob_put(frame);
 }
@@ -131,23 +133,23 @@ static void
 take_all(void)
 {
     struct channel *ch = &ends[GATEWAY].channel;
-    const struct gateway_head *head = NULL;
-    struct item item;
-    while (channel_peek(ch, &item, &head) == ST_OK) {
-        struct parcel *parcel = NULL;
-        enum status st = item_get_news(&reader, &item, &parcel);
+    const struct gateway_header *header = NULL;
+    struct encoded_msg item;
+    while (channel_peek(ch, &item, &header) == ST_OK) {
+        struct rpc_msg *rpc = NULL;
+        enum status st = decode_push(&reader, &item, &rpc);
         if (st == ST_AGAIN) {
-            channel_ask_for_bodies(ch);
+            channel_request_bodies(ch);
             return;
         }
         ck_assert_int_eq(st, ST_OK);
-        const struct delivery *d = CONTAINER_OF(parcel, struct delivery, parcel);
-        ck_assert_uint_eq(parcel->conn, got_count++);
+        const struct delivery *d = CONTAINER_OF(rpc, struct delivery, rpc);
+        ck_assert_uint_eq(rpc->conn, got_count++);
         ck_assert_uint_eq(d->body->size, d->fields.body_size);
         ck_assert(d->body->data[0] == d->deliveries &&
                   d->body->data[d->body->size - 1] == d->deliveries);
-        parcel_free(parcel);
-        channel_take(ch);
+        rpc_free(rpc);
+        channel_consume(ch);
     }
 }
 
@@ -156,21 +158,22 @@ beats(unsigned count)
 {
     while (count-- > 0) {
         now_ms += BEAT_MS;
-        pass(HUB);
+        pass(GATEWAY_LEADER);
         take_all();
         pass(GATEWAY);
     }
 }
 
-START_TEST(a_parcel_is_kept_until_it_is_taken)
+START_TEST(a_rpc_is_kept_until_it_is_taken)
 {
     put(3, 10, 0);
-    pass(HUB);
+    pass(GATEWAY_LEADER);
     pass(GATEWAY);
-    ck_assert_uint_eq(ends[HUB].channel.acked, 0);
+    ck_assert_uint_eq(ends[GATEWAY_LEADER].channel.acked, 0);
     beats(1);
-    ck_assert(got_count == 3 && list_is_empty(&ends[HUB].channel.parcels));
-    ck_assert_uint_eq(channel_deadline(&ends[HUB].channel), now_ms + BEAT_MS);
+    ck_assert(got_count == 3 && list_is_empty(&ends[GATEWAY_LEADER].channel.rpcs));
+    ck_assert_uint_eq(channel_deadline(&ends[GATEWAY_LEADER].channel),
+                      now_ms + BEAT_MS);
 }
 END_TEST
 
@@ -178,12 +181,12 @@ START_TEST(a_beat_shows_that_the_last_frame_was_lost)
 {
     put(3, 10, 0);
     spoken = 9;
-    flush(HUB);
-    lose(HUB, 0);
+    flush(GATEWAY_LEADER);
+    lose(GATEWAY_LEADER, 0);
     beats(1);
-    ck_assert(got_count == 0 && ends[GATEWAY].channel.spoken == 0);
+    ck_assert(got_count == 0 && ends[GATEWAY].channel.delivered_index == 0);
     beats(1);
-    ck_assert(got_count == 3 && ends[GATEWAY].channel.spoken == 9);
+    ck_assert(got_count == 3 && ends[GATEWAY].channel.delivered_index == 9);
 }
 END_TEST
 
@@ -191,16 +194,16 @@ START_TEST(a_gap_is_filled_once_however_often_it_is_asked_for)
 {
     for (int i = 0; i < 4; i++) {
         put(1, 10, 0);
-        flush(HUB);
+        flush(GATEWAY_LEADER);
     }
-    lose(HUB, 1);
-    pass(HUB);
+    lose(GATEWAY_LEADER, 1);
+    pass(GATEWAY_LEADER);
     flush(GATEWAY);
     for (int i = 0; i < 3; i++) {
         arrive(GATEWAY, 0);
-        flush(HUB);
+        flush(GATEWAY_LEADER);
     }
-    ck_assert_uint_eq(ends[HUB].sent_count, 1);
+    ck_assert_uint_eq(ends[GATEWAY_LEADER].sent_count, 1);
     beats(1);
     ck_assert_uint_eq(got_count, 4);
 }
@@ -213,15 +216,15 @@ START_TEST(no_more_than_a_window_waits_at_the_other_end)
         put(1, size_bytes, 0);
     spoken = 9;
     for (int i = 0; i < 3; i++, now_ms += BEAT_MS) {
-        pass(HUB);
+        pass(GATEWAY_LEADER);
         pass(GATEWAY);
     }
     ck_assert_uint_eq(ends[GATEWAY].channel.received, LIMIT_CHANNEL_BYTES / size_bytes);
     take_all();
-    ck_assert_uint_eq(ends[GATEWAY].channel.spoken, 0);
+    ck_assert_uint_eq(ends[GATEWAY].channel.delivered_index, 0);
     ck_assert_uint_eq(channel_deadline(&ends[GATEWAY].channel), 0);
     beats(3);
-    ck_assert(got_count == 40 && ends[GATEWAY].channel.spoken == 9);
+    ck_assert(got_count == 40 && ends[GATEWAY].channel.delivered_index == 9);
 }
 END_TEST
 
@@ -235,9 +238,9 @@ START_TEST(a_sender_that_never_catches_up_still_says_how_far_it_has_spoken)
         spoken = put_count;
         beats(1);
         ck_assert_uint_lt(got_count, put_count);
-        ck_assert_uint_le(ends[GATEWAY].channel.spoken, got_count);
+        ck_assert_uint_le(ends[GATEWAY].channel.delivered_index, got_count);
     }
-    ck_assert_uint_ge(ends[GATEWAY].channel.spoken, got_count / 2);
+    ck_assert_uint_ge(ends[GATEWAY].channel.delivered_index, got_count / 2);
 }
 END_TEST
 
@@ -245,15 +248,15 @@ END_TEST
 START_TEST(a_long_item_goes_in_parts)
 {
     put(2, 9 * LIMIT_CHANNEL_FRAME_BYTES, 0);
-    flush(HUB);
-    ck_assert_uint_eq(ends[HUB].sent_count, 3);
+    flush(GATEWAY_LEADER);
+    ck_assert_uint_eq(ends[GATEWAY_LEADER].sent_count, 3);
     if (_i < 3)
-        lose(HUB, (size_t)_i);
+        lose(GATEWAY_LEADER, (size_t)_i);
     beats(3);
     ck_assert_uint_eq(got_count, 2);
     ck_assert_uint_le(longest_bytes, 4 * LIMIT_CHANNEL_FRAME_BYTES + UINT8_MAX);
     /* The next one may have a password. */
-    ck_assert(ends[HUB].channel.frame.is_secret &&
+    ck_assert(ends[GATEWAY_LEADER].channel.frame.is_secret &&
               ends[GATEWAY].channel.parts.is_secret);
 }
 END_TEST
@@ -270,7 +273,7 @@ START_TEST(messages_come_whole_for_a_while_when_one_was_lacking)
     beats(5);
     longest_bytes = 0;
     put(1, 1003, 1);
-    flush(HUB);
+    flush(GATEWAY_LEADER);
     ck_assert_uint_lt(longest_bytes, 100);
 }
 END_TEST
@@ -309,32 +312,33 @@ START_TEST(items_come_once_and_in_order_whatever_the_link_does)
     for (int step = 0; step < 1000; step++) {
         spoken = put_count;
         do_anything();
-        ck_assert_uint_le(ends[GATEWAY].channel.spoken, got_count);
+        ck_assert_uint_le(ends[GATEWAY].channel.delivered_index, got_count);
     }
     beats(30);
     ck_assert_uint_eq(got_count, put_count);
-    ck_assert_uint_eq(ends[HUB].channel.acked, put_count);
-    ck_assert_uint_eq(ends[HUB].channel.flying_bytes, 0);
+    ck_assert_uint_eq(ends[GATEWAY_LEADER].channel.acked, put_count);
+    ck_assert_uint_eq(ends[GATEWAY_LEADER].channel.in_flight_bytes, 0);
 }
 END_TEST
 
 START_TEST(what_no_channel_says_is_refused)
 {
-    const struct gateway_head wrong[] = {
+    const struct gateway_header wrong[] = {
         {.taken = 2},
         {.again = 1, .again_from = 2},
         {.count = 1, .total_bytes = 4, .offset = 2, .payload = slice_of("abc", 3)},
     };
-    struct gateway_head head;
+    struct gateway_header header;
     put(1, 10, 0);
     for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++)
-        ck_assert_int_eq(channel_receive(&ends[HUB].channel, &wrong[i], NULL, now_ms),
-                         ST_INVALID);
+        ck_assert_int_eq(
+            channel_receive(&ends[GATEWAY_LEADER].channel, &wrong[i], NULL, now_ms),
+            ST_INVALID);
     flush(GATEWAY);
     struct slice frame = blob_slice(ends[GATEWAY].sent[0]);
     for (size_t size = 0; size < frame.size; size++)
         ck_assert_int_eq(
-            gateway_frame_read(slice_of(slice_end(frame) - size, size), &head),
+            gateway_frame_read(slice_of(slice_end(frame) - size, size), &header),
             ST_INVALID);
 }
 END_TEST
@@ -345,7 +349,7 @@ channel_suite(void)
     Suite *s = suite_create("channel");
     TCase *t = tcase_create("channel");
     tcase_add_checked_fixture(t, set_up, tear_down);
-    tcase_add_test(t, a_parcel_is_kept_until_it_is_taken);
+    tcase_add_test(t, a_rpc_is_kept_until_it_is_taken);
     tcase_add_test(t, a_beat_shows_that_the_last_frame_was_lost);
     tcase_add_test(t, a_gap_is_filled_once_however_often_it_is_asked_for);
     tcase_add_test(t, no_more_than_a_window_waits_at_the_other_end);

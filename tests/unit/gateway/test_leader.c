@@ -34,15 +34,16 @@ START_TEST(clients_wait_ten_seconds_for_a_leader)
     rig_kill(OLD);
     rig_kill(OTHER);
     rig_ask(HOME, rig_message(1, "a"));
-    rig_run(LIMIT_STAY_MS - 100);
-    expect_told(HOME, "");
+    rig_run(LIMIT_FAILOVER_WAIT_MS - 100);
+    expect_reported(HOME, "");
     ck_assert(!replica_accepts_clients(rig_replica(HOME)));
     rig_run(2500);
-    expect_told(HOME, "1:close");
+    expect_reported(HOME, "1:close");
     rig_ask(HOME, rig_message(1, "b"));
     rig_ask(HOME, rig_receive(2));
-    expect_told(HOME, "2:close");
-    ck_assert_uint_eq(rig_status(HOME)->clients + rig_status(HOME)->unanswered, 0);
+    expect_reported(HOME, "2:close");
+    ck_assert_uint_eq(rig_status(HOME)->clients + rig_status(HOME)->pending_requests,
+                      0);
 }
 END_TEST
 
@@ -54,10 +55,10 @@ START_TEST(the_clients_of_a_dead_node_end_at_once)
     rig_run(20);
     rig_publish(OTHER, 9, "a");
     rig_ask(HOME, rig_receive(2));
-    expect_told(HOME, "1:ok 1:ok 1:got(a)");
+    expect_reported(HOME, "1:ok 1:ok 1:got(a)");
     rig_log_in(OTHER, 1, ROLE_SUBSCRIBER); /* the same number, and another client */
     rig_kill(HOME);
-    expect_told(OTHER, "1:got(a)");
+    expect_reported(OTHER, "1:got(a)");
     ck_assert_uint_eq(live().polls, 0);
 }
 END_TEST
@@ -67,13 +68,13 @@ START_TEST(a_silent_node_is_given_up_and_begins_anew)
     rig_log_in(HOME, 1, ROLE_PUBLISHER);
     rig->loses[HOME][OLD] = LOSES_CHANNEL;
     rig_ask(HOME, rig_message(1, "a"));
-    rig_run(LIMIT_STAY_MS - 500);
+    rig_run(LIMIT_FAILOVER_WAIT_MS - 500);
     ck_assert_uint_eq(live().tasks, 1);
     rig_run(1000);
     ck_assert_uint_eq(live().tasks, 0);
     rig->loses[HOME][OLD] = LOSES_NOTHING;
     rig_run(300);
-    expect_told(HOME, "1:close");
+    expect_reported(HOME, "1:close");
     rig_log_in(HOME, 2, ROLE_SUBSCRIBER);
     ck_assert_uint_eq(rig_queue(OLD)->counts.messages, 0);
 }
@@ -90,11 +91,11 @@ START_TEST(a_link_that_comes_back_soon_costs_no_client)
     memset(rig->loses, 0, sizeof rig->loses);
     replica_peer_up(rig_replica(OLD), HOME, rig->three.now_ms);
     replica_peer_up(rig_replica(HOME), OLD, rig->three.now_ms);
-    expect_told(HOME, "1:ok");
+    expect_reported(HOME, "1:ok");
     rig_run(2 * LIMIT_PROBE_MS);
     rig_ask(HOME, rig_message(1, "b"));
     rig_run(100); /* an idle log may send at its next heartbeat */
-    expect_told(HOME, "1:ok");
+    expect_reported(HOME, "1:ok");
     ck_assert_uint_eq(rig_queue(OLD)->counts.messages, 2);
 }
 END_TEST
@@ -118,11 +119,11 @@ cut_home(int directions)
 static void
 long_poll(int node, uint64_t conn)
 {
-    struct call *call = rig_receive(conn);
-    call->has_wait = call->has_lease = true;
-    call->wait_secs = 20;
-    call->lease_secs = 60;
-    rig_ask(node, call);
+    struct api_request *api_request = rig_receive(conn);
+    api_request->has_wait = api_request->has_lease = true;
+    api_request->wait_secs = 20;
+    api_request->lease_secs = 60;
+    rig_ask(node, api_request);
 }
 
 static uint64_t
@@ -154,10 +155,10 @@ START_TEST(an_unresponsive_node_gets_no_deliveries_until_it_is_back)
     ck_assert_uint_eq(rig_queue(OLD)->counts.messages, 5);
     ck_assert_uint_eq(count_deliveries(), 0);
     long_poll(OTHER, 1);
-    expect_told(OTHER, "1:got(a)");
+    expect_reported(OTHER, "1:got(a)");
     cut_home(0);
     rig_run(ELECTION_MS / 2);
-    expect_told(HOME, "3:got(a) 4:got(a) 1:got(a) 2:got(a)");
+    expect_reported(HOME, "3:got(a) 4:got(a) 1:got(a) 2:got(a)");
 }
 END_TEST
 
@@ -169,7 +170,7 @@ START_TEST(requests_of_a_node_that_cannot_hear_the_leader_get_no_messages)
     rig_publish(OLD, 9, "b");
     cut_home(CUT_DOWN);
     rig_run(ELECTION_MS + 10);
-    struct call *short_poll = rig_receive(2);
+    struct api_request *short_poll = rig_receive(2);
     short_poll->has_wait = true;
     short_poll->wait_secs = 0;
     rig_ask(HOME, short_poll);
@@ -178,7 +179,7 @@ START_TEST(requests_of_a_node_that_cannot_hear_the_leader_get_no_messages)
     ck_assert_uint_eq(count_deliveries(), 0);
     cut_home(0);
     rig_run(ELECTION_MS / 2);
-    expect_told(HOME, "1:ok 1:got(a) 2:got(b) 1:drained");
+    expect_reported(HOME, "1:ok 1:got(a) 2:got(b) 1:drained");
 }
 END_TEST
 
@@ -213,7 +214,7 @@ static unsigned
 count_got(int node)
 {
     unsigned count = 0;
-    for (const char *at = rig_told(node); (at = strstr(at, "got")) != NULL; at++)
+    for (const char *at = rig_reported(node); (at = strstr(at, "got")) != NULL; at++)
         count++;
     return count;
 }
@@ -229,14 +230,14 @@ START_TEST(only_replies_that_were_never_sent_are_released)
     ck_assert_uint_eq(rig_queue(OTHER)->counts.leased, SENT_FRAMES);
     ck_assert_uint_eq(count_deliveries(), SENT_FRAMES);
     long_poll(OTHER, 1);
-    expect_told(OTHER, "1:got(a)");
+    expect_reported(OTHER, "1:got(a)");
     if (_i == 0)
         cut_home(0);
     else
         rig_fail_over(OTHER);
     rig_run(ELECTION_MS / 2);
     ck_assert_uint_eq(count_got(HOME), SENT_FRAMES);
-    ck_assert_uint_eq(rig_status(HOME)->unanswered, 0);
+    ck_assert_uint_eq(rig_status(HOME)->pending_requests, 0);
 }
 END_TEST
 
@@ -270,12 +271,13 @@ END_TEST
 static void
 release_last_reply(int node, uint32_t lease)
 {
-    struct call *release = call_new(CALL_EXTEND, 1, slice_from_text("demo"), 1);
-    release->flags = CALL_UNDELIVERED;
-    release->handles[0] = (struct call_handle){rig->delivered, lease};
+    struct api_request *release =
+        api_request_new(API_EXTEND, 1, slice_from_text("demo"), 1);
+    release->flags = API_UNDELIVERED;
+    release->handles[0] = (struct api_receipt_handle){rig->delivered, lease};
     rig_ask(node, release);
     rig_run(300);
-    expect_told(node, "");
+    expect_reported(node, "");
 }
 
 START_TEST(a_released_message_keeps_its_position_and_its_count)
@@ -284,12 +286,12 @@ START_TEST(a_released_message_keeps_its_position_and_its_count)
     rig_publish(OLD, 9, "a");
     rig_publish(OLD, 9, "b");
     long_poll(_i, 1);
-    expect_told(_i, "1:got(a)");
+    expect_reported(_i, "1:got(a)");
     uint32_t lease = rig->lease;
     release_last_reply(_i, lease);
     ck_assert_uint_eq(count_deliveries(), 0);
     long_poll(OTHER, 1);
-    expect_told(OTHER, "1:got(a)");
+    expect_reported(OTHER, "1:got(a)");
     release_last_reply(_i, lease); /* another consumer has the message now */
     ck_assert_uint_eq(rig_queue(OTHER)->counts.leased, 1);
 }
@@ -299,16 +301,16 @@ START_TEST(a_node_is_not_ready_while_its_heartbeats_are_not_echoed)
 {
     for (int ms = 0; ms < 3 * ELECTION_MS; ms++) {
         rig_run(1);
-        ck_assert(rig_status(HOME)->takes_clients);
+        ck_assert(rig_status(HOME)->accepts_clients);
     }
     cut_home(_i);
     rig_run(ELECTION_MS);
-    ck_assert(rig_status(HOME)->takes_clients);
+    ck_assert(rig_status(HOME)->accepts_clients);
     rig_run(ELECTION_MS / 2 + 10);
-    ck_assert(!rig_status(HOME)->takes_clients && rig_status(HOME)->is_unanswered);
+    ck_assert(!rig_status(HOME)->accepts_clients && rig_status(HOME)->is_pending);
     cut_home(0);
     rig_run(ELECTION_MS / 2);
-    ck_assert(rig_status(HOME)->takes_clients && !rig_status(HOME)->is_unanswered);
+    ck_assert(rig_status(HOME)->accepts_clients && !rig_status(HOME)->is_pending);
 }
 END_TEST
 
@@ -316,15 +318,15 @@ START_TEST(nobody_hears_of_a_queue_before_all_nodes_have_it)
 {
     rig->loses[OLD][HOME] = LOSES_LOG;
     uint64_t batch = rig_create("first");
-    rig_ask(OTHER, call_new(CALL_QUEUE_GET, 1, slice_from_text("first"), 0));
-    expect_told(OTHER, "");
+    rig_ask(OTHER, api_request_new(API_QUEUE_GET, 1, slice_from_text("first"), 0));
+    expect_reported(OTHER, "");
     ck_assert_uint_ge(broker_committed_batch(replica_broker(rig_replica(OLD))), batch);
     ck_assert_int_eq(rig_batch_status(batch), ST_AGAIN);
     rig->loses[OLD][HOME] = LOSES_NOTHING;
     for (int ms = 0; ms < 1000 && rig_batch_status(batch) == ST_AGAIN; ms++)
         rig_run(1);
     ck_assert_uint_eq(replica_state(rig_replica(HOME))->queue_count, 2);
-    expect_told(OTHER, "1:ok");
+    expect_reported(OTHER, "1:ok");
 }
 END_TEST
 
@@ -350,10 +352,10 @@ START_TEST(a_node_that_lacks_a_change_for_long_serves_nobody)
     struct gateway *g = rig_replica(HOME)->gateway;
     rig_log_in(HOME, 1, ROLE_PUBLISHER);
     g->awaited = g->state->applied + 1000;
-    rig_run(LIMIT_STAY_MS);
+    rig_run(LIMIT_FAILOVER_WAIT_MS);
     rig_publish(HOME, 1, "a");
     rig_run(g->options.election_ms);
-    expect_told(HOME, "1:close");
+    expect_reported(HOME, "1:close");
     rig_run(300); /* the next WELCOME says what is truly awaited */
     rig_log_in(HOME, 2, ROLE_PUBLISHER);
 }
@@ -364,16 +366,16 @@ START_TEST(a_node_that_was_cut_off_serves_nobody_before_it_has_the_changes)
 {
     rig->loses[OLD][HOME] = rig->loses[HOME][OLD] = LOSES_ALL;
     (void)rig_create("other");
-    rig_run(2 * LIMIT_STAY_MS);
+    rig_run(2 * LIMIT_FAILOVER_WAIT_MS);
     rig->loses[OLD][HOME] = LOSES_LOG;
     rig->loses[HOME][OLD] = LOSES_NOTHING;
     rig_run(500);
     /* Its log hears of the leader, and is slow to store what it lacks. */
     struct gateway *g = rig_replica(HOME)->gateway;
     ck_assert(g->serial != 0 && g->state->applied < g->awaited);
-    gateway_turn(g, (struct gateway_view){.leader = OLD}, rig->three.now_ms);
+    gateway_tick(g, (struct gateway_view){.leader = OLD}, rig->three.now_ms);
     rig_ask(HOME, rig_receive(1));
-    expect_told(HOME, "1:close");
+    expect_reported(HOME, "1:close");
     rig->loses[OLD][HOME] = LOSES_NOTHING;
     rig_run(2000);
     rig_log_in(HOME, 2, ROLE_PUBLISHER);
@@ -386,13 +388,13 @@ START_TEST(a_login_under_a_number_that_is_still_closing_is_not_left_waiting)
     rig_log_in(HOME, 1, ROLE_PUBLISHER);
     rig_close(HOME, 1);
     rig_ask(HOME, rig_login(1, ROLE_PUBLISHER));
-    expect_told(HOME, "1:close");
+    expect_reported(HOME, "1:close");
 }
 END_TEST
 
 START_TEST(new_clients_wait_while_those_that_are_gone_have_left_much)
 {
-    struct blob *body = blob_new(LIMIT_LEFT_BYTES / 16);
+    struct blob *body = blob_new(LIMIT_ORPHANED_BYTES / 16);
     memset(body->data, 'x', body->size);
     rig->loses[HOME][OLD] = LOSES_CHANNEL;
     for (uint64_t conn = 1; conn <= 16; conn++) {
@@ -418,7 +420,7 @@ START_TEST(a_delivery_takes_its_body_from_the_nodes_own_log)
     rig_log_in(HOME, 1, ROLE_SUBSCRIBER);
     uint64_t before = rig->bytes[OLD][HOME];
     rig_publish(OLD, 9, long_body);
-    expect_told(HOME, "1:got(xxxxxxxx)");
+    expect_reported(HOME, "1:got(xxxxxxxx)");
     ck_assert_uint_lt(rig->bytes[OLD][HOME] - before, BODY_BYTES + 1000);
 }
 END_TEST
@@ -430,7 +432,7 @@ START_TEST(a_delivery_does_not_wait_long_for_a_log_that_is_late)
     rig->loses[OLD][HOME] = LOSES_LOG;
     rig_publish(OLD, 9, "a");
     rig_run(50);
-    expect_told(HOME, "1:got(a)");
+    expect_reported(HOME, "1:got(a)");
 }
 END_TEST
 
@@ -448,19 +450,21 @@ fill(struct publish_fields *publish, size_t body_bytes)
 
 START_TEST(a_body_is_not_sent_back_to_where_it_came_from)
 {
-    struct request *r = rig_request(PARCEL_PUBLISH, 1);
-    struct call *call = call_new(CALL_SEND, 2, slice_from_text("demo"), 3);
+    struct request *r = rig_request(RPC_PUBLISH, 1);
+    struct api_request *api_request =
+        api_request_new(API_SEND, 2, slice_from_text("demo"), 3);
     rig_log_in(HOME, 1, ROLE_PUBLISHER);
     fill(&r->publish, BODY_BYTES);
     for (unsigned i = 0; i < 3; i++) {
-        fill(&call->send[i].publish, i == 1 ? 1 : BODY_BYTES - 1 - i);
-        call->send[i].attributes_size = call->send[i].publish.fields.attributes_size;
-        call->send[i].attributes_kind = ATTRIBUTES_JSON;
+        fill(&api_request->send[i].publish, i == 1 ? 1 : BODY_BYTES - 1 - i);
+        api_request->send[i].attributes_size =
+            api_request->send[i].publish.fields.attributes_size;
+        api_request->send[i].attributes_kind = ATTRIBUTES_JSON;
     }
     memset(rig->bytes, 0, sizeof rig->bytes);
     rig_ask(HOME, r);
-    rig_ask(HOME, call);
-    expect_told(HOME, "1:ok 2:ok");
+    rig_ask(HOME, api_request);
+    expect_reported(HOME, "1:ok 2:ok");
     ck_assert_uint_eq(rig_queue(HOME)->counts.messages, 4);
     ck_assert_uint_eq(state_digest(replica_state(rig_replica(HOME))),
                       state_digest(replica_state(rig_replica(OLD))));
@@ -473,16 +477,16 @@ START_TEST(the_body_in_a_login_and_one_for_a_topic_are_lent_too)
 {
     struct queue_spec spec = {.name = slice_from_text("news")};
     struct request *r = rig_login(1, ROLE_PUBLISHER);
-    struct call *call = call_new(CALL_SEND, 2, spec.name, 1);
+    struct api_request *api_request = api_request_new(API_SEND, 2, spec.name, 1);
     settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
     ck_assert_uint_eq(broker_create_topic(replica_broker(rig_replica(OLD)), &spec), 0);
     rig_run(20);
     fill(&r->login->publish, BODY_BYTES);
-    fill(&call->send[0].publish, BODY_BYTES);
+    fill(&api_request->send[0].publish, BODY_BYTES);
     memset(rig->bytes, 0, sizeof rig->bytes);
-    rig_ask(HOME, call);
+    rig_ask(HOME, api_request);
     rig_ask(HOME, r);
-    expect_told(HOME, "2:ok 1:ok");
+    expect_reported(HOME, "2:ok 1:ok");
     ck_assert_uint_eq(state_digest(replica_state(rig_replica(HOME))),
                       state_digest(replica_state(rig_replica(OLD))));
     ck_assert_uint_gt(rig->bytes[OLD][OTHER], 2 * BODY_BYTES);
@@ -491,7 +495,7 @@ START_TEST(the_body_in_a_login_and_one_for_a_topic_are_lent_too)
 END_TEST
 
 /* The node is started anew while its request is on the way, and its gateway has the same id. */
-START_TEST(an_entry_whose_loan_cannot_be_filled_comes_again_whole)
+START_TEST(an_entry_whose_body_ref_cannot_be_filled_comes_again_whole)
 {
     struct three *t = &rig->three;
     rig_log_in(HOME, 1, ROLE_PUBLISHER);
@@ -506,30 +510,31 @@ START_TEST(an_entry_whose_loan_cannot_be_filled_comes_again_whole)
     rig_run(900);
     ck_assert(t->nodes[OLD - 1].is_serving);
     ck_assert_uint_eq(rig_queue(HOME)->counts.messages, 1);
-    expect_told(HOME, "");
+    expect_reported(HOME, "");
 }
 END_TEST
 
 /* The pull API takes 7 MiB of quotes in a batch, which are twice as long as JSON. */
 START_TEST(a_call_whose_messages_fit_no_entry_is_refused)
 {
-    struct call *call = call_new(CALL_SEND, 1, slice_from_text("demo"), 5);
+    struct api_request *api_request =
+        api_request_new(API_SEND, 1, slice_from_text("demo"), 5);
     struct blob *body = blob_new(2u << 20);
     memset(body->data, 'x', body->size);
-    for (unsigned i = 0; i < call->entries; i++)
-        call->send[i] =
-            (struct call_send){{.body = blob_get(body), .fields.type = BODY_TEXT},
-                               .counted_bytes = body->size / 2};
+    for (unsigned i = 0; i < api_request->entries; i++)
+        api_request->send[i] =
+            (struct api_send){{.body = blob_get(body), .fields.type = BODY_TEXT},
+                              .counted_bytes = body->size / 2};
     blob_put(body);
-    call->flags = CALL_IS_WHOLE;
-    rig_ask(OLD, call);
-    expect_told(OLD, "1:refused");
+    api_request->flags = API_IS_ATOMIC;
+    rig_ask(OLD, api_request);
+    expect_reported(OLD, "1:refused");
     ck_assert_uint_eq(rig_queue(OLD)->counts.messages, 0);
 }
 END_TEST
 
 Suite *
-hub_suite(void)
+gateway_leader_suite(void)
 {
     Suite *s = suite_create("hub");
     TCase *t = tcase_create("hub");
@@ -559,7 +564,7 @@ hub_suite(void)
     tcase_add_test(t, a_delivery_does_not_wait_long_for_a_log_that_is_late);
     tcase_add_test(t, a_body_is_not_sent_back_to_where_it_came_from);
     tcase_add_test(t, the_body_in_a_login_and_one_for_a_topic_are_lent_too);
-    tcase_add_test(t, an_entry_whose_loan_cannot_be_filled_comes_again_whole);
+    tcase_add_test(t, an_entry_whose_body_ref_cannot_be_filled_comes_again_whole);
     tcase_add_test(t, a_call_whose_messages_fit_no_entry_is_refused);
     suite_add_tcase(s, t);
     return s;

@@ -16,15 +16,15 @@ static const struct rlog_status LEADER = {
 
 START_TEST(an_entry_is_timed_from_its_submit_to_its_commit)
 {
-    struct watch w = {.last_index = 10};
+    struct commit_watch w = {.last_index = 10};
     struct rlog_status log = LEADER;
     log.last_index = 12; /* two entries of one turn */
-    watch_turn(&w, &log, 100 * MS);
+    commit_watch_tick(&w, &log, 100 * MS);
     log.commit_index = 11;
-    watch_turn(&w, &log, 103 * MS);
+    commit_watch_tick(&w, &log, 103 * MS);
     ck_assert_uint_eq(histogram_count(&w.commits), 0);
     log.commit_index = 12;
-    watch_turn(&w, &log, 107 * MS);
+    commit_watch_tick(&w, &log, 107 * MS);
     ck_assert_uint_eq(histogram_count(&w.commits), 1);
     ck_assert_uint_eq(w.commits.sum_us, 7000);
 }
@@ -32,29 +32,29 @@ END_TEST
 
 START_TEST(what_a_lost_leader_submitted_is_not_timed)
 {
-    struct watch w = {.last_index = 10};
+    struct commit_watch w = {.last_index = 10};
     struct rlog_status log = LEADER;
     log.last_index = 11;
-    watch_turn(&w, &log, 100 * MS);
+    commit_watch_tick(&w, &log, 100 * MS);
     log.role = RLOG_FOLLOWER;
-    watch_turn(&w, &log, 110 * MS);
+    commit_watch_tick(&w, &log, 110 * MS);
     log.role = RLOG_LEADER;
     log.commit_index = 11;
-    watch_turn(&w, &log, 120 * MS);
+    commit_watch_tick(&w, &log, 120 * MS);
     ck_assert_uint_eq(histogram_count(&w.commits), 0);
 }
 END_TEST
 
 START_TEST(more_than_can_be_watched_is_passed_over)
 {
-    struct watch w = {.last_index = 10};
+    struct commit_watch w = {.last_index = 10};
     struct rlog_status log = LEADER;
     for (uint64_t i = 1; i <= 2 * WATCH_SAMPLES; i++) {
         log.last_index = 10 + i;
-        watch_turn(&w, &log, i * MS);
+        commit_watch_tick(&w, &log, i * MS);
     }
     log.commit_index = log.last_index;
-    watch_turn(&w, &log, 10000 * MS);
+    commit_watch_tick(&w, &log, 10000 * MS);
     ck_assert_uint_eq(histogram_count(&w.commits), WATCH_SAMPLES);
     ck_assert_uint_eq(w.count, 0);
 }
@@ -62,21 +62,21 @@ END_TEST
 
 START_TEST(leaders_are_counted_when_they_change)
 {
-    struct watch w = {.first = 0};
+    struct commit_watch w = {.first = 0};
     struct rlog_status log = {.leader = 0, .term = 1};
-    watch_turn(&w, &log, 0);
+    commit_watch_tick(&w, &log, 0);
     log = (struct rlog_status){.leader = 2, .term = 1};
-    watch_turn(&w, &log, 0); /* the first one that is known */
+    commit_watch_tick(&w, &log, 0); /* the first one that is known */
     ck_assert_uint_eq(w.leader_changes_total, 0);
     log.leader = 0;
-    watch_turn(&w, &log, 0);
+    commit_watch_tick(&w, &log, 0);
     log = (struct rlog_status){.leader = 2, .term = 1};
-    watch_turn(&w, &log, 0); /* it is back */
+    commit_watch_tick(&w, &log, 0); /* it is back */
     ck_assert_uint_eq(w.leader_changes_total, 0);
     log = (struct rlog_status){.leader = 3, .term = 2};
-    watch_turn(&w, &log, 0);
+    commit_watch_tick(&w, &log, 0);
     log = (struct rlog_status){.leader = 3, .term = 5};
-    watch_turn(&w, &log, 0); /* elected again */
+    commit_watch_tick(&w, &log, 0); /* elected again */
     ck_assert_uint_eq(w.leader_changes_total, 2);
 }
 END_TEST
@@ -114,10 +114,10 @@ says(const struct metrics *m, const char *line)
     metrics_text(m, &process, &out);
     bytes_put_u8(&out, '\0');
     const char *at = strstr((const char *)out.data, line);
-    bool is_whole = at != NULL && (at == (const char *)out.data || at[-1] == '\n') &&
-                    at[strlen(line)] == '\n';
+    bool is_complete = at != NULL && (at == (const char *)out.data || at[-1] == '\n') &&
+                       at[strlen(line)] == '\n';
     bytes_fini(&out);
-    return is_whole;
+    return is_complete;
 }
 
 START_TEST(a_leader_tells_of_its_queues)
@@ -180,11 +180,11 @@ START_TEST(a_node_is_ready_if_it_can_serve_clients)
     ck_assert_ptr_nonnull(metrics_not_ready(m));
     m->replica.log.role = RLOG_FOLLOWER;
     ck_assert_ptr_nonnull(metrics_not_ready(m)); /* where the leader is, is not known */
-    m->takes_clients = true;
+    m->accepts_clients = true;
     ck_assert_ptr_null(metrics_not_ready(m));
-    m->replica.log.is_gated = true;
+    m->replica.log.is_recovering = true;
     ck_assert_ptr_nonnull(metrics_not_ready(m));
-    m->replica.log.is_gated = false;
+    m->replica.log.is_recovering = false;
     m->replica.log.leader = 0;
     ck_assert_str_eq(metrics_not_ready(m), "no leader is known");
     m->replica.log.leader = 1;

@@ -212,25 +212,25 @@ client_read(struct client *c)
     struct client_frame f = {.opcode = -1};
     if (!client_need(c, 2))
         return f;
-    size_t head = 2;
+    size_t header = 2;
     uint64_t size = c->in.data[1] & 0x7f;
     ck_assert_msg((c->in.data[1] & 0x80) == 0, "a server frame is masked");
     if (size >= 126) {
         size_t count = size == 126 ? 2 : 8;
-        head += count;
-        if (!client_need(c, head))
+        header += count;
+        if (!client_need(c, header))
             return f;
         size = 0;
         for (size_t i = 0; i < count; i++)
             size = size << 8 | c->in.data[2 + i];
     }
-    if (!client_need(c, head + size))
+    if (!client_need(c, header + size))
         return f;
     ck_assert_int_eq(c->in.data[0] & 0xb0, 0x80);
     f.opcode = c->in.data[0] & 0x0f;
     f.is_packed = (c->in.data[0] & 0x40) != 0;
-    f.payload = slice_of(c->in.data + head, size);
-    c->in_at = head + size;
+    f.payload = slice_of(c->in.data + header, size);
+    c->in_at = header + size;
     return f;
 }
 

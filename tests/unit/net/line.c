@@ -5,11 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define SUBSCRIBERS_MOST 8
-#define LINE_MOST        1000
+#define SUBSCRIBERS_MAX 8
+#define LINE_MAX        1000
 
 struct line {
-    struct login *logins[SUBSCRIBERS_MOST];
+    struct login *logins[SUBSCRIBERS_MAX];
     uint32_t count;
     unsigned long blocks; /* that are still to be written */
 };
@@ -19,18 +19,17 @@ subscribe(struct stream *s, struct slice queue)
 {
     struct line *l = s->state;
     uint32_t number;
-    if (l->count == SUBSCRIBERS_MOST ||
-        s->calls->find_queue(s, queue, &number) != ST_OK) {
+    if (l->count == SUBSCRIBERS_MAX || s->ops->find_queue(s, queue, &number) != ST_OK) {
         s->ending = ENDING_REFUSED;
         return;
     }
-    struct request *r = request_new(PARCEL_LOGIN, parcel_number(s->number, l->count),
-                                    slice_of(NULL, 0));
+    struct request *r =
+        request_new(RPC_LOGIN, rpc_client_id(s->number, l->count), slice_of(NULL, 0));
     r->login->queue = number;
     r->login->role = ROLE_SUBSCRIBER;
     r->login->password_size = 4;
     memcpy(r->login->password, "good", 4);
-    l->logins[l->count++] = s->calls->log_in(s, r);
+    l->logins[l->count++] = s->ops->log_in(s, r);
 }
 
 static void
@@ -41,15 +40,15 @@ on_line(struct stream *s, struct slice line)
     if (memcmp(line.data, "SUB ", 4) == 0) {
         subscribe(s, rest);
     } else if (memcmp(line.data, "PUB ", 4) == 0) {
-        struct request *r = request_new(PARCEL_PUBLISH, s->number, slice_of(NULL, 0));
+        struct request *r = request_new(RPC_PUBLISH, s->number, slice_of(NULL, 0));
         r->publish.body = blob_copy(rest);
         s->is_busy = true;
-        stream_ask(s, r, line.size, 3);
+        stream_send_request(s, r, line.size, 3);
     } else if (memcmp(line.data, "GET ", 4) == 0) {
         l->blocks = strtoul((const char *)rest.data, NULL, 10);
-        s->due_ms = s->turn->now_ms;
+        s->due_ms = s->tick->now_ms;
     } else {
-        s->calls->log_out(s, l->logins[rest.data[0] - '0']);
+        s->ops->log_out(s, l->logins[rest.data[0] - '0']);
     }
 }
 
@@ -58,7 +57,8 @@ take(struct stream *s, uint8_t *data, size_t size)
 {
     size_t at = 0;
     uint8_t *end = data;
-    while (stream_may_ask(s) && (end = memchr(data + at, '\n', size - at)) != NULL) {
+    while (stream_may_request(s) &&
+           (end = memchr(data + at, '\n', size - at)) != NULL) {
         struct slice line = slice_of(data + at, (size_t)(end - data) - at);
         if (line.size <= 4)
             s->ending = ENDING_MALFORMED;
@@ -66,30 +66,30 @@ take(struct stream *s, uint8_t *data, size_t size)
             on_line(s, line);
         at += line.size + 1;
     }
-    if (end == NULL && size - at > LINE_MOST)
+    if (end == NULL && size - at > LINE_MAX)
         s->ending = ENDING_TOO_LONG;
     return at;
 }
 
 static void
-give(struct stream *s, struct parcel *parcel)
+give(struct stream *s, struct rpc_msg *rpc)
 {
     const struct line *l = s->state;
-    uint32_t client = parcel_client(parcel->conn);
+    uint32_t client = rpc_client(rpc->conn);
     struct bytes *out = output_begin_delivery(&s->out);
-    if (parcel->kind == PARCEL_DELIVERY) {
-        const struct delivery *d = CONTAINER_OF(parcel, const struct delivery, parcel);
+    if (rpc->kind == RPC_DELIVERY) {
+        const struct delivery *d = CONTAINER_OF(rpc, const struct delivery, rpc);
         bytes_printf(out, "%u %.*s\n", client, (int)d->fields.body_size, d->body->data);
         output_end_delivery(&s->out, l->logins[client], d->charge_bytes);
-    } else if (parcel->kind == PARCEL_LOGIN) {
-        const struct request *r = CONTAINER_OF(parcel, const struct request, parcel);
+    } else if (rpc->kind == RPC_LOGIN) {
+        const struct request *r = CONTAINER_OF(rpc, const struct request, rpc);
         bytes_printf(out, "%s %u\n", r->reply.code == 0 ? "ok" : "no", client);
-        s->is_known = s->is_known || r->reply.code == 0;
-    } else if (parcel->kind == PARCEL_PUBLISH) {
+        s->is_authenticated = s->is_authenticated || r->reply.code == 0;
+    } else if (rpc->kind == RPC_PUBLISH) {
         s->is_busy = false;
-        s->due_ms = s->turn->now_ms; /* the answer is written once a turn */
+        s->due_ms = s->tick->now_ms; /* the answer is written once a turn */
     }
-    parcel_free(parcel);
+    rpc_free(rpc);
 }
 
 static void
@@ -99,7 +99,7 @@ turn(struct stream *s)
     struct bytes *out = output_begin(&s->out);
     if (l->blocks > 0) {
         memset(bytes_extend(out, LINE_BLOCK_BYTES), '.', LINE_BLOCK_BYTES);
-        s->wants_room = --l->blocks > 0;
+        s->wants_output_space = --l->blocks > 0;
     } else {
         bytes_put_text(out, "ok\n");
     }
@@ -120,9 +120,9 @@ close_state(struct stream *s)
 }
 
 static void
-end(struct stream *s, enum farewell why)
+end(struct stream *s, enum close_reason reason)
 {
-    if (why == FAREWELL_STOPPING)
+    if (reason == CLOSE_REASON_STOPPING)
         bytes_put_text(output_begin(&s->out), "bye\n");
 }
 
@@ -134,9 +134,9 @@ line_protocol(void)
         .tls_header = {(const uint8_t *)LINE_TLS, sizeof(LINE_TLS) - 1},
         .open = open_state,
         .close = close_state,
-        .take = take,
-        .give = give,
-        .turn = turn,
+        .parse = take,
+        .deliver = give,
+        .tick = turn,
         .end = end,
     };
     return &protocol;

@@ -35,18 +35,18 @@ ring(void *ctx)
 {
     struct rig *r = ctx;
     uint64_t one = 1;
-    ck_assert_int_eq(write(r->bell, &one, sizeof(one)), sizeof(one));
+    ck_assert_int_eq(write(r->wakeup, &one, sizeof(one)), sizeof(one));
 }
 
 /* --- The core --- */
 
 static void
-answer_login(struct request *q)
+reply_login(struct request *q)
 {
-    bool is_good = q->code == 0 && q->login->password_size == 4 &&
-                   memcmp(q->login->password, "good", 4) == 0;
+    bool is_valid = q->code == 0 && q->login->password_size == 4 &&
+                    memcmp(q->login->password, "good", 4) == 0;
     explicit_bzero(q->login->password, sizeof(q->login->password));
-    q->reply.code = q->code != 0 ? q->code : is_good ? 0 : FAILURE_LOGIN;
+    q->reply.code = q->code != 0 ? q->code : is_valid ? 0 : FAILURE_LOGIN;
     q->reply.after = q->reply.code == 0 ? AFTER_NOTHING : AFTER_CLOSE;
     q->reply.shape =
         q->login->role == ROLE_SUBSCRIBER && q->login->type == QUEUE_DISTRIBUTE
@@ -56,66 +56,66 @@ answer_login(struct request *q)
 }
 
 static void
-answer(struct rig *r, struct request *q)
+reply(struct rig *r, struct request *q)
 {
     q->reply.code = q->code;
-    if (q->parcel.kind == PARCEL_LOGIN) {
-        answer_login(q);
-    } else if (q->parcel.kind == PARCEL_LOGOUT) {
+    if (q->rpc.kind == RPC_LOGIN) {
+        reply_login(q);
+    } else if (q->rpc.kind == RPC_LOGOUT) {
         q->reply.shape = REPLY_LOGOUT;
         q->reply.after = q->code == 0 ? AFTER_LOGOUT : AFTER_NOTHING;
     } else {
         q->reply.shape = REPLY_STATUS;
         q->reply.after = q->ends ? AFTER_CLOSE : AFTER_NOTHING;
     }
-    net_send(r->net, &q->parcel);
+    net_send(r->net, &q->rpc);
 }
 
 static void
 on_request(struct rig *r, struct request *q)
 {
-    bool is_login = q->parcel.kind == PARCEL_LOGIN;
+    bool is_login = q->rpc.kind == RPC_LOGIN;
     if (is_login) {
         r->logins++;
-        r->last_conn = q->parcel.conn;
+        r->last_conn = q->rpc.conn;
         memcpy(r->last_source, q->login->source, LOGIN_SOURCE_BYTES);
     } else {
         r->requests++;
     }
-    if (q->parcel.kind == PARCEL_PUBLISH && q->publish.body != NULL)
+    if (q->rpc.kind == RPC_PUBLISH && q->publish.body != NULL)
         r->request_bytes_total += q->publish.body->size;
     if (is_login ? r->holds_logins : r->is_holding) {
-        mail_chain_add(&r->held, &q->parcel.mail);
+        mail_list_add(&r->held, &q->rpc.mail);
         r->held_count++;
     } else {
-        answer(r, q);
+        reply(r, q);
     }
 }
 
 static void
 on_signal(struct rig *r, struct signal *s)
 {
-    if (s->parcel.kind == PARCEL_CLOSED) {
+    if (s->rpc.kind == RPC_CLOSED) {
         ck_assert_uint_lt(r->closed_count, RIG_CLOSED);
         r->closed[r->closed_count++] =
-            (struct rig_closed){s->parcel.conn, s->frames_sent, s->bytes_sent};
+            (struct rig_closed){s->rpc.conn, s->frames_sent, s->bytes_sent};
     } else {
         r->reports++;
         r->last_report = *s;
     }
-    parcel_free(&s->parcel);
+    rpc_free(&s->rpc);
 }
 
 static void
 on_mail(struct rig *r, struct mail *mail)
 {
     while (mail != NULL) {
-        struct parcel *parcel = CONTAINER_OF(mail, struct parcel, mail);
+        struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
         mail = mail->next;
-        if (parcel->kind == PARCEL_CLOSED || parcel->kind == PARCEL_PROGRESS)
-            on_signal(r, CONTAINER_OF(parcel, struct signal, parcel));
+        if (rpc->kind == RPC_CLOSED || rpc->kind == RPC_PROGRESS)
+            on_signal(r, CONTAINER_OF(rpc, struct signal, rpc));
         else
-            on_request(r, CONTAINER_OF(parcel, struct request, parcel));
+            on_request(r, CONTAINER_OF(rpc, struct request, rpc));
     }
     net_flush(r->net);
     pthread_cond_broadcast(&r->changed);
@@ -128,9 +128,9 @@ run(void *ctx)
     bool is_stopping = false;
     while (!is_stopping) {
         uint64_t rings;
-        struct pollfd bell = {.fd = r->bell, .events = POLLIN};
-        ck_assert(poll(&bell, 1, -1) > 0 || errno == EINTR);
-        ck_assert(read(r->bell, &rings, sizeof(rings)) > 0 || errno == EAGAIN);
+        struct pollfd wakeup = {.fd = r->wakeup, .events = POLLIN};
+        ck_assert(poll(&wakeup, 1, -1) > 0 || errno == EINTR);
+        ck_assert(read(r->wakeup, &rings, sizeof(rings)) > 0 || errno == EAGAIN);
         pthread_mutex_lock(&r->lock);
         on_mail(r, mailbox_take(&r->core_box));
         is_stopping = r->is_stopping;
@@ -170,24 +170,24 @@ open_net(struct rig *r, const struct rig_options *options)
     snprintf(key_file, sizeof(key_file), "%s/key.pem", r->dir);
     const struct websocket_options websocket = {
         "demo", "", OR_DEFAULT(options->allowed_origins, ""), {"self-hosted", "local"}};
-    const struct net_door doors[] = {
+    const struct net_listener protocols[] = {
         {"websocket", websocket_protocol(), &websocket, false, false, false, addresses,
          1},
         {"line", line_protocol(), NULL, true, false, false, addresses, 1},
     };
     struct net_options net = {
-        .doors = doors,
-        .door_count = 2,
+        .listeners = protocols,
+        .listener_count = 2,
         .cert_file = cert,
         .key_file = key_file,
         .threads = options->threads == 0 ? 1 : options->threads,
         .max_sockets = options->max_sockets == 0 ? UINT32_MAX : options->max_sockets,
-        .memory = {OR_DEFAULT(options->memory.unread_bytes, 128u << 20),
-                   OR_DEFAULT(options->memory.unanswered_bytes, 32u << 20),
-                   OR_DEFAULT(options->memory.strangers_bytes, 32u << 20)},
+        .memory = {OR_DEFAULT(options->memory.pending_output_bytes, 128u << 20),
+                   OR_DEFAULT(options->memory.pending_request_bytes, 32u << 20),
+                   OR_DEFAULT(options->memory.preauth_bytes, 32u << 20)},
         .core_box = &r->core_box,
-        .bell_cb = ring,
-        .bell_ctx = r,
+        .wakeup_cb = ring,
+        .wakeup_ctx = r,
     };
     ck_assert_int_eq(net_open(&net, &r->net), ST_OK);
     r->port = net_port(r->net, 0);
@@ -206,7 +206,7 @@ rig_open(struct rig *r, const struct rig_options *options)
     ck_assert_ptr_nonnull(mkdtemp(r->dir));
     certificate_make(r->dir, -1, 30);
     mailbox_init(&r->core_box);
-    r->bell = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+    r->wakeup = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     pthread_mutex_init(&r->lock, NULL);
     pthread_cond_init(&r->changed, NULL);
     open_net(r, options);
@@ -220,9 +220,9 @@ static void
 free_mail(struct mail *mail)
 {
     while (mail != NULL) {
-        struct parcel *parcel = CONTAINER_OF(mail, struct parcel, mail);
+        struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
         mail = mail->next;
-        parcel_free(parcel);
+        rpc_free(rpc);
     }
 }
 
@@ -237,7 +237,7 @@ rig_close(struct rig *r)
     net_close(r->net);
     free_mail(mailbox_take(&r->core_box));
     free_mail(r->held.first);
-    close(r->bell);
+    close(r->wakeup);
     char path[96];
     snprintf(path, sizeof(path), "%s/cert.pem", r->dir);
     unlink(path);
@@ -260,15 +260,15 @@ rig_set_serving(struct rig *r, bool is_serving)
 
 /* With the lock. */
 static void
-answer_held(struct rig *r)
+reply_held(struct rig *r)
 {
     struct mail *mail = r->held.first;
-    r->held = (struct mail_chain){NULL, NULL};
+    r->held = (struct mail_list){NULL, NULL};
     r->held_count = 0;
     while (mail != NULL) {
-        struct parcel *parcel = CONTAINER_OF(mail, struct parcel, mail);
+        struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
         mail = mail->next;
-        answer(r, CONTAINER_OF(parcel, struct request, parcel));
+        reply(r, CONTAINER_OF(rpc, struct request, rpc));
     }
     net_flush(r->net);
 }
@@ -278,7 +278,7 @@ rig_release(struct rig *r)
 {
     pthread_mutex_lock(&r->lock);
     r->is_holding = r->holds_logins = false;
-    answer_held(r);
+    reply_held(r);
     pthread_mutex_unlock(&r->lock);
 }
 
@@ -286,10 +286,10 @@ uint64_t
 rig_release_and_hold(struct rig *r)
 {
     pthread_mutex_lock(&r->lock);
-    answer_held(r);
-    uint64_t answered = r->requests;
+    reply_held(r);
+    uint64_t replied = r->requests;
     pthread_mutex_unlock(&r->lock);
-    return answered;
+    return replied;
 }
 
 void
@@ -329,14 +329,14 @@ static void
 send_body(struct rig *r, uint64_t conn, struct blob *body, bool is_copy)
 {
     struct delivery *d = mem_calloc(1, sizeof(*d));
-    d->parcel.kind = PARCEL_DELIVERY;
-    d->parcel.conn = conn;
+    d->rpc.kind = RPC_DELIVERY;
+    d->rpc.conn = conn;
     d->has_id = !is_copy;
     d->body = blob_get(body);
     d->fields.body_size = body->size;
     d->fields.type = 1;
     d->charge_bytes = body->size + 128;
-    net_send(r->net, &d->parcel);
+    net_send(r->net, &d->rpc);
 }
 
 void
@@ -366,9 +366,9 @@ rig_deliver_body(
 }
 
 void
-rig_send_bare(struct rig *r, uint64_t conn, enum parcel_kind kind)
+rig_send_bare(struct rig *r, uint64_t conn, enum rpc_kind kind)
 {
-    struct parcel *p = mem_calloc(1, sizeof(*p));
+    struct rpc_msg *p = mem_calloc(1, sizeof(*p));
     p->kind = kind;
     p->conn = conn;
     pthread_mutex_lock(&r->lock);

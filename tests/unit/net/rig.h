@@ -35,7 +35,7 @@ struct rig {
     uint16_t port;      /* WebSocket */
     uint16_t line_port; /* line.h */
     struct mailbox core_box;
-    int bell;
+    int wakeup;
     pthread_t thread;
 
     pthread_mutex_t lock; /* all below, and the net_ calls of the core's thread */
@@ -43,7 +43,7 @@ struct rig {
     bool is_stopping;
     bool is_holding; /* requests other than logins are kept */
     bool holds_logins;
-    struct mail_chain held;
+    struct mail_list held;
     uint64_t held_count;
     uint64_t logins;
     uint64_t requests;            /* without logins */
@@ -72,8 +72,8 @@ void rig_deliver(struct rig *r, uint64_t conn, size_t count, size_t size);
 void rig_deliver_body(
     struct rig *r, const uint64_t *conns, size_t count, size_t size, bool is_copy);
 uint8_t rig_body_byte(size_t i); /* what such a body has there */
-/* PARCEL_CLOSE or PARCEL_PROBE. */
-void rig_send_bare(struct rig *r, uint64_t conn, enum parcel_kind kind);
+/* RPC_CLOSE or RPC_PROBE. */
+void rig_send_bare(struct rig *r, uint64_t conn, enum rpc_kind kind);
 
 /* Conditions to await. */
 void rig_await_logins(struct rig *r, uint64_t count);

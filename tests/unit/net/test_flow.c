@@ -89,12 +89,12 @@ START_TEST(a_burst_stops_at_the_limit_and_goes_on_when_it_is_answered)
     client_login(&client, rig.port, "publisher");
     rig_hold(&rig);
     send_burst(&sender);
-    rig_await_held(&rig, LIMIT_UNANSWERED_REQUESTS);
+    rig_await_held(&rig, LIMIT_PENDING_REQUESTS);
     /* All the bytes are there (the client's last write returns), and none is taken. */
     join_sender(&sender);
     for (int i = 0; i < 50; i++)
         test_nap();
-    ck_assert_uint_eq(rig_read(&rig, &rig.held_count), LIMIT_UNANSWERED_REQUESTS);
+    ck_assert_uint_eq(rig_read(&rig, &rig.held_count), LIMIT_PENDING_REQUESTS);
     rig_release(&rig);
     expect_burst();
     ck_assert_uint_eq(rig_read(&rig, &rig.requests), BURST);
@@ -141,8 +141,8 @@ START_TEST(every_stall_ends_however_often_it_comes)
     size_t done = 0;
     while (done < BURST) {
         size_t left = BURST - done;
-        size_t most = LIMIT_UNANSWERED_REQUESTS;
-        rig_await_held(&rig, left < most ? left : most);
+        size_t max = LIMIT_PENDING_REQUESTS;
+        rig_await_held(&rig, left < max ? left : max);
         done = rig_release_and_hold(&rig);
     }
     join_sender(&sender);
@@ -162,11 +162,11 @@ START_TEST(large_requests_stall_by_their_bytes)
     for (int i = 0; i < 200; i++)
         client_put_frame(&sender.data, FRAME_TEXT, big, sizeof(big));
     ck_assert_int_eq(pthread_create(&sender.thread, NULL, send_all, &sender), 0);
-    size_t most = LIMIT_UNANSWERED_BYTES / sizeof(big) + 1;
-    rig_await_held(&rig, most - 1);
+    size_t max = LIMIT_PENDING_BYTES / sizeof(big) + 1;
+    rig_await_held(&rig, max - 1);
     for (int i = 0; i < 50; i++)
         test_nap();
-    ck_assert_uint_le(rig_read(&rig, &rig.held_count), most);
+    ck_assert_uint_le(rig_read(&rig, &rig.held_count), max);
     rig_release(&rig);
     join_sender(&sender); /* one thread at a time may use the client's TLS */
     for (int i = 0; i < 200; i++)
@@ -267,7 +267,7 @@ START_TEST(progress_is_reported_in_eighths)
     rig_deliver(&rig, conn, 1, 9000);
     ck_assert_int_eq(client_read(&client).opcode, 1);
     AWAIT(rig_read(&rig, &rig.reports) == 1);
-    ck_assert_uint_eq(rig_last_report(&rig).parcel.conn, conn);
+    ck_assert_uint_eq(rig_last_report(&rig).rpc.conn, conn);
     ck_assert_uint_eq(rig_last_report(&rig).frames_sent, 2);
     ck_assert_uint_eq(rig_last_report(&rig).bytes_sent, 2 * 9128);
     close_all();
@@ -281,19 +281,19 @@ START_TEST(the_message_time_stands_still_while_we_do_not_read)
     client_login(&client, rig.port, "publisher");
     rig_hold(&rig);
     struct bytes burst = {0};
-    for (unsigned i = 0; i < LIMIT_UNANSWERED_REQUESTS; i++)
+    for (unsigned i = 0; i < LIMIT_PENDING_REQUESTS; i++)
         client_put_frame(&burst, FRAME_TEXT, "x", 1);
     client_put_frame(&burst, 0x01, "a", 1); /* begins a message */
     ck_assert(client_send(&client, burst.data, burst.size));
     bytes_fini(&burst);
-    rig_await_held(&rig, LIMIT_UNANSWERED_REQUESTS);
+    rig_await_held(&rig, LIMIT_PENDING_REQUESTS);
     uint64_t until = test_now_ms() + 1500;
     while (test_now_ms() < until)
         test_nap();
     ck_assert_uint_eq(rig_counts(&rig).open_clients, 1);
     rig_release(&rig);
     ck_assert(client_send_frame(&client, 0x80, "b", 1));
-    for (unsigned i = 0; i < LIMIT_UNANSWERED_REQUESTS + 1; i++)
+    for (unsigned i = 0; i < LIMIT_PENDING_REQUESTS + 1; i++)
         client_expect(&client, LOGIN_OK);
     close_all();
 }

@@ -112,20 +112,18 @@ END_TEST
 
 START_TEST(a_login_that_the_core_does_not_answer_is_closed_in_the_end)
 {
-    static struct shared shared;
-    directory_init(&shared.directory);
+    static struct net_shared shared;
+    queue_cache_init(&shared.queue_cache);
     struct worker worker = {.shared = &shared};
     struct conn c = {.worker = &worker, .accepted_ms = 1000};
     c.stream.due_ms = UINT64_MAX;
-    c.state = CONN_STRANGER;
-    ck_assert_int_eq(conn_what_is_due(&c, 10999), CONN_DUE_NOTHING);
-    ck_assert_int_eq(conn_what_is_due(&c, 11000), CONN_DUE_LOGIN);
+    c.state = CONN_PREAUTH;
+    ck_assert_int_eq(conn_next_due(&c, 10999), CONN_DUE_NOTHING);
+    ck_assert_int_eq(conn_next_due(&c, 11000), CONN_DUE_LOGIN);
     c.login_ms = 5000;
-    ck_assert_int_eq(conn_what_is_due(&c, 4999 + LIMIT_LOGIN_ANSWER_MS),
-                     CONN_DUE_NOTHING);
-    ck_assert_int_eq(conn_what_is_due(&c, 5000 + LIMIT_LOGIN_ANSWER_MS),
-                     CONN_DUE_LOGIN);
-    directory_fini(&shared.directory);
+    ck_assert_int_eq(conn_next_due(&c, 4999 + LIMIT_LOGIN_REPLY_MS), CONN_DUE_NOTHING);
+    ck_assert_int_eq(conn_next_due(&c, 5000 + LIMIT_LOGIN_REPLY_MS), CONN_DUE_LOGIN);
+    queue_cache_fini(&shared.queue_cache);
 }
 END_TEST
 
@@ -134,12 +132,12 @@ START_TEST(what_a_protocol_keeps_for_later_counts)
     struct worker worker = {.counts = {0}};
     struct conn c = {.worker = &worker};
     c.stream.state = &c;
-    c.stream.kept_bytes = 1000;
-    conn_weigh(&c);
-    ck_assert_uint_eq(worker.share.unread_bytes, 1000);
+    c.stream.stored_bytes = 1000;
+    conn_update_output_bytes(&c);
+    ck_assert_uint_eq(worker.budget.pending_output_bytes, 1000);
     c.stream.state = NULL; /* it has ended */
-    conn_weigh(&c);
-    ck_assert_uint_eq(worker.share.unread_bytes, 0);
+    conn_update_output_bytes(&c);
+    ck_assert_uint_eq(worker.budget.pending_output_bytes, 0);
 }
 END_TEST
 

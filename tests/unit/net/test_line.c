@@ -55,8 +55,8 @@ START_TEST(one_connection_is_several_clients)
     say("SUB demo\nSUB demo\n");
     expect("ok 0\nok 1\n");
     uint64_t second = rig_last_conn(&rig);
-    uint64_t first = parcel_connection(second);
-    ck_assert_uint_eq(second, parcel_number(first, 1));
+    uint64_t first = rpc_connection(second);
+    ck_assert_uint_eq(second, rpc_client_id(first, 1));
     rig_deliver(&rig, second, 1, 3);
     rig_deliver(&rig, first, 1, 2);
     expect("1 xxx\n0 xx\n");
@@ -138,9 +138,9 @@ END_TEST
 
 START_TEST(plain_text_behind_the_header_for_tls_is_never_taken)
 {
-    char answer[64];
+    char reply[64];
     say(LINE_TLS "SUB demo\n");
-    (void)client_read_plain(&client, answer, sizeof(answer));
+    (void)client_read_plain(&client, reply, sizeof(reply));
     ck_assert_uint_eq(rig_read(&rig, &rig.logins), 0);
 }
 END_TEST
@@ -149,9 +149,9 @@ START_TEST(a_protocol_that_wants_room_writes_as_the_socket_takes)
 {
     static char block[LINE_BLOCK_BYTES];
     say("GET 200\n");
-    AWAIT(rig_counts(&rig).unread_bytes > 0);
+    AWAIT(rig_counts(&rig).pending_output_bytes > 0);
     for (int i = 0; i < 200; i++) {
-        ck_assert_uint_lt(rig_counts(&rig).unread_bytes, 5 * sizeof(block));
+        ck_assert_uint_lt(rig_counts(&rig).pending_output_bytes, 5 * sizeof(block));
         ck_assert_int_eq(recv(client.fd, block, sizeof(block), MSG_WAITALL),
                          sizeof(block));
     }

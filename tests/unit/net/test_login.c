@@ -318,7 +318,7 @@ END_TEST
 START_TEST(the_core_closes_without_a_word)
 {
     client_login(&client, rig.port, "publisher");
-    rig_send_bare(&rig, rig_last_conn(&rig), PARCEL_CLOSE);
+    rig_send_bare(&rig, rig_last_conn(&rig), RPC_CLOSE);
     client_expect_end(&client);
     rig_await_closed(&rig, 1);
 }

@@ -126,13 +126,13 @@ start_load(struct load *l, uint16_t port, int depth)
 }
 
 static void
-go_on(struct load *l)
+advance(struct load *l)
 {
     static char in[65536];
     size_t left = l->wanted;
     while (left > 0) {
-        int most = left > sizeof(in) ? (int)sizeof(in) : (int)left;
-        int got = SSL_read(l->client.ssl, in, most);
+        int max = left > sizeof(in) ? (int)sizeof(in) : (int)left;
+        int got = SSL_read(l->client.ssl, in, max);
         if (got <= 0)
             _exit(0);
         left -= (size_t)got;
@@ -148,7 +148,7 @@ publish_for_ever(uint16_t port, int count, int depth)
     for (int i = 0; i < count; i++)
         start_load(&loads[i], port, depth);
     for (int i = 0;; i = (i + 1) % count)
-        go_on(&loads[i]);
+        advance(&loads[i]);
 }
 
 static double

@@ -18,17 +18,17 @@
 #define BIG_BYTES (4u << 20)
 
 struct number {
-    struct ops_snapshot snapshot;
+    struct metrics_http_snapshot snapshot;
     uint64_t value;
 };
 
-static struct ops *ops;
+static struct metrics_http *ops;
 static _Atomic bool is_up;
 static _Atomic int asks;
 static _Atomic int live; /* snapshots */
 
 static int
-number_cb(void *ctx, const struct ops_snapshot *snapshot, struct bytes *out)
+number_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes *out)
 {
     (void)ctx;
     if (snapshot == NULL) {
@@ -41,7 +41,7 @@ number_cb(void *ctx, const struct ops_snapshot *snapshot, struct bytes *out)
 }
 
 static int
-plain_cb(void *ctx, const struct ops_snapshot *snapshot, struct bytes *out)
+plain_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes *out)
 {
     (void)ctx;
     ck_assert_ptr_null(snapshot);
@@ -50,7 +50,7 @@ plain_cb(void *ctx, const struct ops_snapshot *snapshot, struct bytes *out)
 }
 
 static int
-big_cb(void *ctx, const struct ops_snapshot *snapshot, struct bytes *out)
+big_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes *out)
 {
     (void)ctx;
     (void)snapshot;
@@ -58,7 +58,7 @@ big_cb(void *ctx, const struct ops_snapshot *snapshot, struct bytes *out)
     return 200;
 }
 
-static const struct ops_page PAGES[] = {
+static const struct metrics_http_page PAGES[] = {
     {"/number", "text/plain", true, number_cb},
     {"/plain", "text/plain", false, plain_cb},
     {"/big", "text/plain", false, big_cb},
@@ -73,7 +73,7 @@ ask_cb(void *ctx)
 }
 
 static void
-free_cb(struct ops_snapshot *snapshot)
+free_cb(struct metrics_http_snapshot *snapshot)
 {
     live--;
     mem_free(snapshot);
@@ -82,21 +82,21 @@ free_cb(struct ops_snapshot *snapshot)
 static void
 set_up(void)
 {
-    const struct ops_options options = {
+    const struct metrics_http_options options = {
         .address = "127.0.0.1:0",
         .pages = PAGES,
         .page_count = sizeof PAGES / sizeof PAGES[0],
-        .ask_cb = ask_cb,
+        .request_cb = ask_cb,
         .free_cb = free_cb,
     };
     is_up = true;
-    ck_assert_int_eq(ops_open(&options, &ops), ST_OK);
+    ck_assert_int_eq(metrics_http_open(&options, &ops), ST_OK);
 }
 
 static void
 tear_down(void)
 {
-    ops_close(ops);
+    metrics_http_close(ops);
     ck_assert_int_eq(live, 0);
 }
 
@@ -104,7 +104,7 @@ static int
 dial(void)
 {
     struct sockaddr_in to = {.sin_family = AF_INET,
-                             .sin_port = htons(ops_port(ops)),
+                             .sin_port = htons(metrics_http_port(ops)),
                              .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     ck_assert_int_eq(connect(fd, (struct sockaddr *)&to, sizeof to), 0);
@@ -139,11 +139,11 @@ finish(int fd, bool is_core_answering)
     for (;;) {
         struct pollfd p = {.fd = fd, .events = POLLIN};
         ck_assert_msg(test_now_ms() < until, "no end");
-        if (is_core_answering && ops_is_asked(ops)) {
+        if (is_core_answering && metrics_http_wants_snapshot(ops)) {
             struct number *n = mem_calloc(1, sizeof *n);
             n->value = ++value;
             live++;
-            ops_answer(ops, &n->snapshot);
+            metrics_http_reply(ops, &n->snapshot);
         }
         if (poll(&p, 1, 1) != 1)
             continue;
@@ -160,38 +160,38 @@ finish(int fd, bool is_core_answering)
 }
 
 static int
-code_of(const char *answer)
+code_of(const char *reply)
 {
     int code = 0;
-    return sscanf(answer, "HTTP/1.%*d %d", &code) == 1 ? code : 0;
+    return sscanf(reply, "HTTP/1.%*d %d", &code) == 1 ? code : 0;
 }
 
 static const char *
-body_of(const char *answer)
+body_of(const char *reply)
 {
-    const char *end = strstr(answer, "\r\n\r\n");
+    const char *end = strstr(reply, "\r\n\r\n");
     return end == NULL ? "" : end + 4;
 }
 
 START_TEST(pages_are_answered_by_path)
 {
-    const char *answer = finish(begin("GET /plain"), true);
-    ck_assert_int_eq(code_of(answer), 200);
-    ck_assert_ptr_nonnull(strstr(answer, "Content-Type: text/plain\r\n"));
-    ck_assert_str_eq(body_of(answer), "plain\n");
+    const char *reply = finish(begin("GET /plain"), true);
+    ck_assert_int_eq(code_of(reply), 200);
+    ck_assert_ptr_nonnull(strstr(reply, "Content-Type: text/plain\r\n"));
+    ck_assert_str_eq(body_of(reply), "plain\n");
     ck_assert_int_eq(asks, 0);
-    answer = finish(begin("GET /number?x=1"), true);
-    ck_assert_int_eq(code_of(answer), 200);
-    ck_assert_str_eq(body_of(answer), "1\n");
+    reply = finish(begin("GET /number?x=1"), true);
+    ck_assert_int_eq(code_of(reply), 200);
+    ck_assert_str_eq(body_of(reply), "1\n");
 }
 END_TEST
 
 START_TEST(head_gives_the_size_and_no_body)
 {
-    const char *answer = finish(begin("HEAD /plain"), true);
-    ck_assert_int_eq(code_of(answer), 200);
-    ck_assert_ptr_nonnull(strstr(answer, "Content-Length: 6\r\n"));
-    ck_assert_str_eq(body_of(answer), "");
+    const char *reply = finish(begin("HEAD /plain"), true);
+    ck_assert_int_eq(code_of(reply), 200);
+    ck_assert_ptr_nonnull(strstr(reply, "Content-Length: 6\r\n"));
+    ck_assert_str_eq(body_of(reply), "");
 }
 END_TEST
 
@@ -231,10 +231,10 @@ END_TEST
 START_TEST(a_core_that_does_not_answer_is_told_of_in_time)
 {
     uint64_t from = test_now_ms();
-    const char *answer = finish(begin("GET /number"), false);
-    ck_assert_int_eq(code_of(answer), 503);
-    ck_assert_str_eq(body_of(answer), "none\n");
-    ck_assert_uint_lt(test_now_ms() - from, 5 * LIMIT_OPS_CORE_MS);
+    const char *reply = finish(begin("GET /number"), false);
+    ck_assert_int_eq(code_of(reply), 503);
+    ck_assert_str_eq(body_of(reply), "none\n");
+    ck_assert_uint_lt(test_now_ms() - from, 5 * LIMIT_METRICS_CORE_MS);
     ck_assert_int_eq(code_of(finish(begin("GET /plain"), false)), 200);
     /* And when it comes to itself, all is as before. */
     ck_assert_int_eq(code_of(finish(begin("GET /number"), true)), 200);
@@ -246,7 +246,7 @@ START_TEST(a_core_that_is_not_up_is_not_waited_for)
     is_up = false;
     uint64_t from = test_now_ms();
     ck_assert_int_eq(code_of(finish(begin("GET /number"), false)), 503);
-    ck_assert_uint_lt(test_now_ms() - from, LIMIT_OPS_CORE_MS);
+    ck_assert_uint_lt(test_now_ms() - from, LIMIT_METRICS_CORE_MS);
     is_up = true;
     ck_assert_int_eq(code_of(finish(begin("GET /number"), true)), 200);
 }
@@ -262,7 +262,7 @@ END_TEST
 
 START_TEST(those_who_only_hold_connections_open_make_room)
 {
-    int fds[3 * LIMIT_OPS_CONNECTIONS];
+    int fds[3 * LIMIT_METRICS_CONNECTIONS];
     for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
         fds[i] = dial();
         (void)send(fds[i], "GET /pla", 8, MSG_NOSIGNAL);
@@ -274,7 +274,7 @@ START_TEST(those_who_only_hold_connections_open_make_room)
         open += recv(fds[i], &c, 1, MSG_DONTWAIT) < 0;
         (void)close(fds[i]);
     }
-    ck_assert_uint_le(open, LIMIT_OPS_CONNECTIONS);
+    ck_assert_uint_le(open, LIMIT_METRICS_CONNECTIONS);
 }
 END_TEST
 
@@ -284,12 +284,12 @@ START_TEST(a_client_that_sends_slowly_is_ended)
     uint64_t from = test_now_ms();
     while (send(fd, "G", 1, MSG_NOSIGNAL) == 1) {
         struct pollfd p = {.fd = fd, .events = POLLIN};
-        ck_assert_uint_lt(test_now_ms() - from, 3 * LIMIT_OPS_LIFE_MS);
+        ck_assert_uint_lt(test_now_ms() - from, 3 * LIMIT_METRICS_LIFE_MS);
         if (poll(&p, 1, 500) == 1)
             break;
     }
     (void)close(fd);
-    ck_assert_uint_ge(test_now_ms() - from, LIMIT_OPS_LIFE_MS / 2);
+    ck_assert_uint_ge(test_now_ms() - from, LIMIT_METRICS_LIFE_MS / 2);
 }
 END_TEST
 
@@ -311,21 +311,21 @@ START_TEST(a_client_that_does_not_read_is_ended)
     /* More for a moment when a sanitizer looks something up. */
     AWAIT(count_fds() >= before + 2);
     while (count_fds() >= before + 2) {
-        ck_assert_uint_lt(test_now_ms() - from, 3 * LIMIT_OPS_LIFE_MS);
+        ck_assert_uint_lt(test_now_ms() - from, 3 * LIMIT_METRICS_LIFE_MS);
         test_nap();
     }
     (void)close(fd);
-    ck_assert_uint_ge(test_now_ms() - from, 1000 * LIMIT_OPS_IDLE_SECS / 2);
+    ck_assert_uint_ge(test_now_ms() - from, 1000 * LIMIT_METRICS_IDLE_SECS / 2);
 }
 END_TEST
 
 START_TEST(heads_and_bodies_are_bounded)
 {
-    static char head[64 << 10];
-    memset(head, 'y', sizeof head);
+    static char header[64 << 10];
+    memset(header, 'y', sizeof header);
     int fd = dial();
     send_text(fd, "GET /plain HTTP/1.1\r\nX: ");
-    (void)send(fd, head, sizeof head, MSG_NOSIGNAL);
+    (void)send(fd, header, sizeof header, MSG_NOSIGNAL);
     ck_assert_int_ne(code_of(finish(fd, true)), 200);
     fd = dial();
     send_text(fd, "POST /plain HTTP/1.1\r\nContent-Length: 1073741824\r\n\r\n");
@@ -333,7 +333,7 @@ START_TEST(heads_and_bodies_are_bounded)
     fd = dial();
     send_text(fd, "POST /plain HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n"
                   "40000000\r\n");
-    (void)send(fd, head, sizeof head, MSG_NOSIGNAL);
+    (void)send(fd, header, sizeof header, MSG_NOSIGNAL);
     ck_assert_int_ne(code_of(finish(fd, true)), 200);
     ck_assert_int_eq(code_of(finish(begin("GET /plain"), true)), 200);
 }
@@ -343,7 +343,7 @@ START_TEST(closing_answers_those_who_wait)
 {
     int fd = begin("GET /number");
     AWAIT(asks == 1);
-    ops_close(ops);
+    metrics_http_close(ops);
     ops = NULL;
     (void)finish(fd, false); /* ends; what it says depends on what had left */
 }
@@ -352,12 +352,13 @@ END_TEST
 START_TEST(a_port_in_use_and_a_bad_address_are_told)
 {
     char address[32];
-    struct ops *other = NULL;
-    struct ops_options options = {.address = address, .pages = PAGES, .page_count = 1};
-    (void)snprintf(address, sizeof address, "127.0.0.1:%u", ops_port(ops));
-    ck_assert_int_eq(ops_open(&options, &other), ST_EXISTS);
+    struct metrics_http *other = NULL;
+    struct metrics_http_options options = {
+        .address = address, .pages = PAGES, .page_count = 1};
+    (void)snprintf(address, sizeof address, "127.0.0.1:%u", metrics_http_port(ops));
+    ck_assert_int_eq(metrics_http_open(&options, &other), ST_EXISTS);
     options.address = "nonsense";
-    ck_assert_int_eq(ops_open(&options, &other), ST_INVALID);
+    ck_assert_int_eq(metrics_http_open(&options, &other), ST_INVALID);
     ck_assert_ptr_null(other);
 }
 END_TEST

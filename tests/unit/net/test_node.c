@@ -37,14 +37,14 @@ START_TEST(a_probe_closes_only_a_client_that_does_not_reply)
 {
     struct client silent = {0};
     client_login(&client, rig.port, "subscriber");
-    rig_send_bare(&rig, rig_last_conn(&rig), PARCEL_PROBE);
+    rig_send_bare(&rig, rig_last_conn(&rig), RPC_PROBE);
     ck_assert_int_eq(client_read(&client).opcode, FRAME_PING & 15);
     ck_assert(client_send_frame(&client, FRAME_PONG, "", 0));
     client_login(&silent, rig.port, "subscriber");
     uint64_t conn = rig_last_conn(&rig);
     /* The probe is repeated because a login in the same millisecond counts as a reply. */
-    AWAIT((rig_send_bare(&rig, conn, PARCEL_PROBE),
-           rig_read(&rig, &rig.closed_count) == 1));
+    AWAIT(
+        (rig_send_bare(&rig, conn, RPC_PROBE), rig_read(&rig, &rig.closed_count) == 1));
     ck_assert_uint_eq(rig_closed_of(&rig, conn).conn, conn);
     ck_assert(client_send_text(&client, "{\"capacity\":2}"));
     client_expect(&client, LOGIN_OK);
@@ -85,7 +85,7 @@ START_TEST(a_port_in_use_is_told)
     snprintf(key_file, sizeof(key_file), "%s/key.pem", rig.dir);
     addresses[0] = address;
     const struct websocket_options websocket = {"", "", "", {"", ""}};
-    const struct net_door door = {
+    const struct net_listener protocol = {
         .name = "",
         .protocol = websocket_protocol(),
         .options = &websocket,
@@ -94,8 +94,8 @@ START_TEST(a_port_in_use_is_told)
     };
     struct net_options options = {
         .max_sockets = UINT32_MAX,
-        .doors = &door,
-        .door_count = 1,
+        .listeners = &protocol,
+        .listener_count = 1,
         .cert_file = cert,
         .key_file = key_file,
         .threads = 1,

@@ -53,7 +53,7 @@ static void
 open_admission(uint64_t max_sockets)
 {
     struct admission_options options = {
-        .threads = 1, .max_sockets = max_sockets, .ask_cb = on_asked};
+        .threads = 1, .max_sockets = max_sockets, .notify_cb = on_asked};
     admission_init(&admission, &options);
     rings = gone_count = 0;
 }
@@ -85,7 +85,7 @@ START_TEST(the_oldest_of_the_address_with_most_goes_for_one_that_comes)
     struct admission_entry *e[] = {come(v4(1), 0), come(v4(2), 1), come(v4(2), 2),
                                    come(v4(3), 3), come(v4(4), 4), come(v4(2), 5)};
     ck_assert_uint_eq(rings, 1); /* it had not looked yet */
-    admission_run_asked(&admission, 0);
+    admission_run_evictions(&admission, 0);
     ck_assert_uint_eq(gone_count, 2);
     ck_assert_int_eq(gone[0], 1);
     ck_assert_int_ne(gone[1], 1);
@@ -97,10 +97,10 @@ START_TEST(silent_ones_do_not_push_out_one_that_speaks)
 {
     open_admission(3);
     struct admission_entry *e[5] = {come(v4(1), 0)};
-    ck_assert(admission_advance(&admission, e[0], ADMISSION_HEARD));
+    ck_assert(admission_advance(&admission, e[0], ADMISSION_RECEIVED));
     for (int i = 1; i < 5; i++)
         e[i] = come(v4(1), i);
-    admission_run_asked(&admission, 0);
+    admission_run_evictions(&admission, 0);
     ck_assert_uint_eq(gone_count, 2);
     ck_assert_int_eq(gone[0], 1);
     ck_assert_int_eq(gone[1], 2);
@@ -112,11 +112,11 @@ START_TEST(of_equally_many_those_who_came_least_far_go)
 {
     open_admission(3);
     struct admission_entry *e[5] = {come(v4(1), 0), come(v4(1), 1), come(v4(1), 2)};
-    ck_assert(admission_advance(&admission, e[0], ADMISSION_INTRODUCED));
-    ck_assert(admission_advance(&admission, e[1], ADMISSION_HEARD));
+    ck_assert(admission_advance(&admission, e[0], ADMISSION_AWAITING_LOGIN));
+    ck_assert(admission_advance(&admission, e[1], ADMISSION_RECEIVED));
     e[3] = come(v4(2), 3);
     e[4] = come(v4(3), 4);
-    admission_run_asked(&admission, 0);
+    admission_run_evictions(&admission, 0);
     ck_assert_uint_eq(gone_count, 2);
     ck_assert_int_eq(gone[0], 2);
     ck_assert_int_eq(gone[1], 3);
@@ -141,7 +141,7 @@ START_TEST(an_address_with_too_many_pays_itself)
     admission.max_per_address = 1;
     struct admission_entry *e[] = {come(v6(1, 1), 0), come(v6(2, 1), 1),
                                    come(v6(1, 2), 2)}; /* the same /64 */
-    admission_run_asked(&admission, 0);
+    admission_run_evictions(&admission, 0);
     ck_assert_uint_eq(gone_count, 1);
     ck_assert_int_eq(gone[0], 0);
     close_admission(e, 3);
@@ -154,7 +154,7 @@ START_TEST(one_that_has_to_go_before_it_arrives_is_told_when_it_does)
     struct sockaddr_storage from = v4(1);
     struct admission_entry *early = admission_enter(&admission, &from, 0, 1000);
     struct admission_entry *e[] = {early, come(v4(1), 1)};
-    admission_run_asked(&admission, 0);
+    admission_run_evictions(&admission, 0);
     ck_assert(!admission_own(early, on_gone, NULL));
     ck_assert_uint_eq(gone_count, 0);
     close_admission(e, 2);
@@ -163,27 +163,27 @@ END_TEST
 
 START_TEST(the_directory_knows_limits_and_the_longest_login_time)
 {
-    struct directory d;
-    directory_init(&d);
+    struct queue_cache d;
+    queue_cache_init(&d);
     ck_assert_uint_eq(limit_load(&d.longest_login_secs), 10);
     struct net_queue q = {.number = 1, .name = "a", .login_timeout_secs = 5};
-    ck_assert(directory_set(&d, &q));
-    ck_assert(!directory_set(&d, &q));
+    ck_assert(queue_cache_set(&d, &q));
+    ck_assert(!queue_cache_set(&d, &q));
     struct net_queue other = {.number = 2, .name = "b", .login_timeout_secs = 30};
-    ck_assert(directory_set(&d, &other));
+    ck_assert(queue_cache_set(&d, &other));
     ck_assert_uint_eq(limit_load(&d.longest_login_secs), 30);
-    struct directory_queue *found = directory_find(&d, slice_from_text("a"));
+    struct cached_queue *found = queue_cache_find(&d, slice_from_text("a"));
     ck_assert_uint_eq(found->number, 1);
     q.max_message_bytes = 99;
-    ck_assert(!directory_set(&d, &q));
+    ck_assert(!queue_cache_set(&d, &q));
     ck_assert_uint_eq(limit_load(&found->max_message_bytes), 99); /* at once */
-    directory_remove(&d, 2);
+    queue_cache_remove(&d, 2);
     ck_assert_uint_eq(limit_load(&d.longest_login_secs), 5);
-    directory_remove(&d, 1);
-    ck_assert_ptr_null(directory_find(&d, slice_from_text("a")));
-    directory_fini(&d);
+    queue_cache_remove(&d, 1);
+    ck_assert_ptr_null(queue_cache_find(&d, slice_from_text("a")));
+    queue_cache_fini(&d);
     ck_assert_str_eq(found->name, "a"); /* ours still */
-    directory_put(found);
+    queue_cache_put(found);
 }
 END_TEST
 

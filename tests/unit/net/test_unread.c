@@ -31,7 +31,8 @@ static void
 close_all(void)
 {
     AWAIT(rig_counts(&rig).open_clients == 0);
-    AWAIT(rig_counts(&rig).unread_bytes == 0 && rig_counts(&rig).unanswered_bytes == 0);
+    AWAIT(rig_counts(&rig).pending_output_bytes == 0 &&
+          rig_counts(&rig).pending_request_bytes == 0);
     rig_close(&rig);
 }
 
@@ -93,7 +94,7 @@ read_what_waited(const char *extra, bool is_copy)
     for (int round = 0; round < ROUNDS; round++)
         for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++)
             rig_deliver_body(&rig, &conn, 1, sizes[i], is_copy);
-    AWAIT(rig_counts(&rig).unread_bytes > 0);
+    AWAIT(rig_counts(&rig).pending_output_bytes > 0);
     ck_assert(client_send_text(&client, "{\"capacity\":5}"));
     for (int round = 0; round < ROUNDS; round++)
         for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++)
@@ -131,7 +132,7 @@ START_TEST(a_long_message_is_in_memory_once_for_all_that_do_not_read)
     ck_assert(client_send_text(&clients[0], "{\"capacity\":5}"));
     rig_await_requests(&rig, 1); /* behind all deliveries */
     ck_assert_uint_eq(rig_counts(&rig).open_clients, COUNT);
-    ck_assert_uint_lt(rig_counts(&rig).unread_bytes, COUNT * 80000);
+    ck_assert_uint_lt(rig_counts(&rig).pending_output_bytes, COUNT * 80000);
     for (int i = 0; i < COUNT; i++)
         client_free(&clients[i]);
     close_all();
@@ -174,9 +175,9 @@ START_TEST(who_does_not_read_must_give_a_sign_of_life_all_the_same)
     uint64_t conn = subscribe(&silent, "");
     for (int i = 0; i < 10; i++)
         rig_deliver_body(&rig, &conn, 1, MIB, false);
-    AWAIT(rig_counts(&rig).unread_bytes > 0);
-    AWAIT((rig_send_bare(&rig, conn, PARCEL_PROBE),
-           rig_read(&rig, &rig.closed_count) == 1));
+    AWAIT(rig_counts(&rig).pending_output_bytes > 0);
+    AWAIT(
+        (rig_send_bare(&rig, conn, RPC_PROBE), rig_read(&rig, &rig.closed_count) == 1));
     client_free(&silent);
     close_all();
 }
@@ -186,12 +187,12 @@ START_TEST(the_largest_goes_when_too_much_is_unread)
 {
     struct client large;
     struct client small;
-    open_with((struct net_memory){.unread_bytes = MIB});
+    open_with((struct net_memory){.pending_output_bytes = MIB});
     uint64_t large_conn = subscribe(&large, "");
     uint64_t small_conn = subscribe(&small, "");
     /* Who stands still goes before who is large: so the large one stands still first. */
     rig_deliver_body(&rig, &large_conn, 1, MIB, false);
-    AWAIT(rig_counts(&rig).unread_bytes > 0);
+    AWAIT(rig_counts(&rig).pending_output_bytes > 0);
     for (int i = 0; i < 40; i++)
         rig_deliver_body(&rig, &small_conn, 1, 40000, false);
     for (int i = 0; i < 1000 && rig_counts(&rig).dropped_slow_total == 0; i++)
@@ -223,11 +224,11 @@ START_TEST(long_messages_wait_for_room_and_who_is_silent_gives_way)
 {
     struct client silent;
     struct client honest;
-    open_with((struct net_memory){.unanswered_bytes = MIB});
+    open_with((struct net_memory){.pending_request_bytes = MIB});
     client_login(&silent, rig.port, "publisher");
     client_login(&honest, rig.port, "publisher");
     send_half(&silent, FRAME_BINARY, 800000);
-    AWAIT(rig_counts(&rig).unanswered_bytes > 0);
+    AWAIT(rig_counts(&rig).pending_request_bytes > 0);
     static uint8_t body[700000];
     ck_assert(client_send_frame(&honest, FRAME_BINARY, body, sizeof(body)));
     client_expect(&honest, LOGIN_OK);
@@ -243,7 +244,7 @@ START_TEST(when_much_is_unanswered_each_waits_for_its_own_answers)
     enum { COUNT = 8, EACH = 4 };
     static struct client clients[COUNT];
     static uint8_t body[10000];
-    open_with((struct net_memory){.unanswered_bytes = 2 * sizeof(body)});
+    open_with((struct net_memory){.pending_request_bytes = 2 * sizeof(body)});
     for (int i = 0; i < COUNT; i++)
         client_login(&clients[i], rig.port, "publisher");
     rig_hold(&rig);
@@ -271,7 +272,7 @@ START_TEST(a_long_message_waits_for_answers_and_not_for_an_end_of_small_ones)
     static uint8_t small[5000];
     static uint8_t body[60000];
     struct client honest;
-    open_with((struct net_memory){.unanswered_bytes = 100000});
+    open_with((struct net_memory){.pending_request_bytes = 100000});
     client_login(&honest, rig.port, "publisher");
     for (int i = 0; i < BUSY; i++)
         client_login(&busy[i], rig.port, "publisher");
@@ -279,11 +280,11 @@ START_TEST(a_long_message_waits_for_answers_and_not_for_an_end_of_small_ones)
     for (int i = 0; i < BUSY * EACH; i++)
         ck_assert(
             client_send_frame(&busy[i % BUSY], FRAME_BINARY, small, sizeof(small)));
-    AWAIT(rig_counts(&rig).unanswered_bytes > 90000);
+    AWAIT(rig_counts(&rig).pending_request_bytes > 90000);
     ck_assert(client_send_frame(&honest, FRAME_BINARY, body, sizeof(body)));
-    struct pollfd answer = {.fd = honest.fd, .events = POLLIN};
+    struct pollfd reply = {.fd = honest.fd, .events = POLLIN};
     uint64_t count = 0;
-    while (poll(&answer, 1, 20) == 0)
+    while (poll(&reply, 1, 20) == 0)
         count = rig_release_and_hold(&rig);
     ck_assert_uint_lt(count, BUSY * EACH / 2);
     client_expect(&honest, LOGIN_OK);
@@ -301,7 +302,7 @@ START_TEST(who_does_not_read_its_answers_keeps_nobody_from_asking)
     struct client deaf;
     struct client honest;
     static uint8_t body[60000];
-    open_with((struct net_memory){.unanswered_bytes = COUNT * 256});
+    open_with((struct net_memory){.pending_request_bytes = COUNT * 256});
     uint64_t conn = subscribe(&deaf, "");
     rig_hold(&rig);
     for (int i = 0; i < COUNT; i++)
@@ -330,25 +331,25 @@ START_TEST(answers_that_nobody_reads_count_as_unread)
     for (int i = 0; i < 60; i++)
         ck_assert(client_send(&deaf, requests.data, requests.size));
     rig_await_requests(&rig, 60000);
-    AWAIT(rig_counts(&rig).unread_bytes > 60000 * strlen(LOGIN_OK) / 2);
+    AWAIT(rig_counts(&rig).pending_output_bytes > 60000 * strlen(LOGIN_OK) / 2);
     client_free(&deaf);
     bytes_fini(&requests);
     close_all();
 }
 END_TEST
 
-START_TEST(a_stranger_may_not_hold_much)
+START_TEST(a_preauth_may_not_hold_much)
 {
-    struct client stranger;
+    struct client preauth;
     struct client honest;
-    open_with((struct net_memory){.strangers_bytes = 200000});
-    client_connect(&stranger, rig.port);
-    client_upgrade(&stranger, "localhost", "");
-    send_half(&stranger, FRAME_TEXT, 400000);
-    client_expect(&stranger, NO_MEMORY);
-    client_expect_end(&stranger);
+    open_with((struct net_memory){.preauth_bytes = 200000});
+    client_connect(&preauth, rig.port);
+    client_upgrade(&preauth, "localhost", "");
+    send_half(&preauth, FRAME_TEXT, 400000);
+    client_expect(&preauth, NO_MEMORY);
+    client_expect_end(&preauth);
     client_login(&honest, rig.port, "publisher");
-    client_free(&stranger);
+    client_free(&preauth);
     client_free(&honest);
     close_all();
 }
@@ -358,7 +359,7 @@ START_TEST(a_login_that_brings_too_much_hears_so)
 {
     struct client client;
     struct bytes login = {0};
-    open_with((struct net_memory){.strangers_bytes = 60000});
+    open_with((struct net_memory){.preauth_bytes = 60000});
     client_connect(&client, rig.port);
     client_upgrade(&client, "localhost", "");
     bytes_put_text(&login,
@@ -376,22 +377,22 @@ END_TEST
 
 START_TEST(an_address_has_no_more_than_what_is_free)
 {
-    struct strangers s;
+    struct preauth s;
     const uint8_t a[LOGIN_SOURCE_BYTES] = {4, 1};
     const uint8_t b[LOGIN_SOURCE_BYTES] = {4, 2};
     size_t held[4] = {0};
-    strangers_init(&s, 100000);
-    ck_assert(strangers_hold(&s, a, 50000, &held[0]));
-    ck_assert(!strangers_hold(&s, a, 5000, &held[1]));
+    preauth_init(&s, 100000);
+    ck_assert(preauth_hold(&s, a, 50000, &held[0]));
+    ck_assert(!preauth_hold(&s, a, 5000, &held[1]));
     ck_assert_uint_eq(held[1], 0);
-    ck_assert(strangers_hold(&s, a, 4096, &held[1])); /* always */
-    ck_assert(strangers_hold(&s, b, 25000, &held[2]));
-    ck_assert(!strangers_hold(&s, b, 25001, &held[2]));
+    ck_assert(preauth_hold(&s, a, 4096, &held[1])); /* always */
+    ck_assert(preauth_hold(&s, b, 25000, &held[2]));
+    ck_assert(!preauth_hold(&s, b, 25001, &held[2]));
     ck_assert_uint_eq(held[2], 25000);
-    ck_assert(strangers_hold(&s, a, 0, &held[0]));
-    ck_assert(strangers_hold(&s, b, 50000, &held[2]));
-    ck_assert(strangers_hold(&s, b, 0, &held[2]));
-    strangers_fini(&s);
+    ck_assert(preauth_hold(&s, a, 0, &held[0]));
+    ck_assert(preauth_hold(&s, b, 50000, &held[2]));
+    ck_assert(preauth_hold(&s, b, 0, &held[2]));
+    preauth_fini(&s);
 }
 END_TEST
 
@@ -405,14 +406,14 @@ deliver_nuls(uint64_t conn, uint32_t count)
     memset(bytes_extend(&b, count), 0, count);
     struct delivery *d = mem_alloc(sizeof(*d));
     *d = (struct delivery){
-        .parcel = {.conn = conn, .kind = PARCEL_DELIVERY},
+        .rpc = {.conn = conn, .kind = RPC_DELIVERY},
         .body = blob_copy(slice_of(b.data, b.size)),
         .fields = {.type = BODY_AMQP, .body_size = (uint32_t)b.size},
         .charge_bytes = (uint32_t)b.size,
     };
     bytes_fini(&b);
     pthread_mutex_lock(&rig.lock);
-    net_send(rig.net, &d->parcel);
+    net_send(rig.net, &d->rpc);
     net_flush(rig.net);
     pthread_mutex_unlock(&rig.lock);
 }
@@ -445,7 +446,7 @@ START_TEST(conversions_wait_for_room_and_who_does_not_read_gives_way)
     int deaf = _i == 0 ? 0 : 7; /* these alone fill two thirds */
     static struct client clients[COUNT];
     uint64_t conns[COUNT];
-    open_with((struct net_memory){.unread_bytes = 12 * MIB});
+    open_with((struct net_memory){.pending_output_bytes = 12 * MIB});
     for (int i = 0; i < COUNT; i++)
         conns[i] = subscribe(&clients[i], "");
     pthread_t readers[COUNT];
@@ -482,13 +483,14 @@ wait_until_read(struct client *c, uint64_t held_count)
 START_TEST(large_replies_wait_for_the_output_budget)
 {
     struct client admins[6];
-    open_with((struct net_memory){.unread_bytes = MIB}); /* for one list at a time */
+    open_with(
+        (struct net_memory){.pending_output_bytes = MIB}); /* for one list at a time */
     rig_hold(&rig);
     for (int i = 0; i < 5; i++)
         send_as_admin(&admins[i], LONGEST_LIST);
     wait_until_read(&admins[5], 2); /* A small reply needs no reservation. */
     ck_assert_uint_eq(rig_read(&rig, &rig.requests), 2);
-    ck_assert_uint_gt(rig_counts(&rig).unread_bytes,
+    ck_assert_uint_gt(rig_counts(&rig).pending_output_bytes,
                       1600 * sizeof(struct message_view));
     rig_release(&rig);
     for (int i = 0; i < 6; i++) {
@@ -502,7 +504,7 @@ END_TEST
 START_TEST(a_disconnect_does_not_free_a_reservation)
 {
     struct client admin;
-    open_with((struct net_memory){.unread_bytes = MIB});
+    open_with((struct net_memory){.pending_output_bytes = MIB});
     rig_hold(&rig);
     for (int i = 0; i < 5; i++) {
         send_as_admin(&admin, LONGEST_LIST);
@@ -520,7 +522,7 @@ END_TEST
 START_TEST(only_queries_among_the_two_word_commands_reserve_output)
 {
     struct client admins[5];
-    open_with((struct net_memory){.unread_bytes = MIB});
+    open_with((struct net_memory){.pending_output_bytes = MIB});
     rig_hold(&rig);
     for (int i = 0; i < 4; i++)
         send_as_admin(&admins[i], i < 2 ? "{\"cmd\":\"subscription list\"}"
@@ -555,7 +557,7 @@ suite_unread(void)
     tcase_add_test(t, large_replies_wait_for_the_output_budget);
     tcase_add_test(t, a_disconnect_does_not_free_a_reservation);
     tcase_add_test(t, only_queries_among_the_two_word_commands_reserve_output);
-    tcase_add_test(t, a_stranger_may_not_hold_much);
+    tcase_add_test(t, a_preauth_may_not_hold_much);
     tcase_add_test(t, a_login_that_brings_too_much_hears_so);
     tcase_add_test(t, an_address_has_no_more_than_what_is_free);
     tcase_add_test(t, what_a_conversion_adds_is_not_held_against_the_reader);

@@ -18,9 +18,9 @@ static char address[32];
 static struct sockaddr_in to;
 
 static void
-bell_cb(uv_async_t *bell)
+wakeup_cb(uv_async_t *wakeup)
 {
-    (void)bell;
+    (void)wakeup;
 }
 
 /* A port that nobody has now. */
@@ -45,15 +45,15 @@ set_up(void)
     config.metrics_listen = address;
     node.config = &config;
     ck_assert_int_eq(uv_loop_init(&node.loop), 0);
-    ck_assert_int_eq(uv_async_init(&node.loop, &node.bell, bell_cb), 0);
-    ck_assert_int_eq(pages_open(&node, &node.pages), ST_OK);
+    ck_assert_int_eq(uv_async_init(&node.loop, &node.wakeup, wakeup_cb), 0);
+    ck_assert_int_eq(endpoints_open(&node, &node.endpoints), ST_OK);
 }
 
 static void
 tear_down(void)
 {
-    pages_close(node.pages);
-    uv_close((uv_handle_t *)&node.bell, NULL);
+    endpoints_close(node.endpoints);
+    uv_close((uv_handle_t *)&node.wakeup, NULL);
     (void)uv_run(&node.loop, UV_RUN_DEFAULT);
     (void)uv_loop_close(&node.loop);
 }
@@ -85,7 +85,7 @@ get(const char *path)
 START_TEST(while_it_loads_it_lives_and_has_not_started)
 {
     ck_assert_int_eq(get("/livez"), 200);
-    pages_progress(node.pages, "snapshot", 5, 9);
+    endpoints_progress(node.endpoints, "snapshot", 5, 9);
     ck_assert_int_eq(get("/startupz"), 503);
     ck_assert_str_eq(said, "loading: snapshot, 5 of 9\n");
     ck_assert_int_eq(get("/readyz"), 503); /* at once: nobody is asked */
@@ -98,10 +98,10 @@ END_TEST
 
 START_TEST(a_core_that_turns_lives)
 {
-    pages_started(node.pages);
+    endpoints_started(node.endpoints);
     ck_assert_int_eq(get("/startupz"), 200);
     ck_assert_int_eq(get("/livez"), 200);
-    pages_turn(node.pages, node_now_ms());
+    endpoints_tick(node.endpoints, node_now_ms());
     ck_assert_int_eq(get("/livez"), 200);
     ck_assert_str_eq(said, "ok\n");
 }
@@ -109,8 +109,8 @@ END_TEST
 
 START_TEST(a_core_that_does_not_turn_is_told_of)
 {
-    pages_started(node.pages);
-    pages_turn(node.pages, node_now_ms() - LIMIT_CORE_SILENT_MS - 1500);
+    endpoints_started(node.endpoints);
+    endpoints_tick(node.endpoints, node_now_ms() - LIMIT_CORE_SILENT_MS - 1500);
     ck_assert_int_eq(get("/livez"), 503);
     ck_assert_str_eq(said, "the core loop has not turned for 11 s\n");
     ck_assert_int_eq(get("/readyz"), 503); /* it is asked, and does not answer */
@@ -121,13 +121,13 @@ END_TEST
 
 START_TEST(without_an_address_there_is_nothing)
 {
-    struct pages *none = NULL;
+    struct endpoints *none = NULL;
     config.metrics_listen = NULL;
-    ck_assert_int_eq(pages_open(&node, &none), ST_OK);
+    ck_assert_int_eq(endpoints_open(&node, &none), ST_OK);
     ck_assert_ptr_null(none);
-    pages_turn(none, 1);
-    pages_started(none);
-    pages_close(none);
+    endpoints_tick(none, 1);
+    endpoints_started(none);
+    endpoints_close(none);
 }
 END_TEST
 

@@ -98,7 +98,7 @@ START_TEST(the_watchdog_is_fed_by_turns_twice_in_its_time)
     notify_open(&n);
     int fed = 0;
     for (uint64_t ms = 1000; ms <= 10000; ms += 10) {
-        notify_turn(&n, ms);
+        notify_tick(&n, ms);
         if (hear(&m)[0] != '\0') {
             ck_assert_str_eq(m.text, "WATCHDOG=1\n");
             ck_assert_uint_eq(ms, 1000 + 1500 * (uint64_t)fed);
@@ -120,7 +120,7 @@ START_TEST(a_watchdog_of_another_process_is_not_ours)
     setenv("WATCHDOG_USEC", "3000000", 1);
     setenv("WATCHDOG_PID", "1", 1);
     notify_open(&n);
-    notify_turn(&n, 5000);
+    notify_tick(&n, 5000);
     ck_assert_str_eq(hear(&m), "");
     ck_assert_uint_eq(notify_deadline(&n), UINT64_MAX);
     notify_close(&n);
@@ -146,7 +146,7 @@ START_TEST(without_a_manager_nothing_happens)
         notify_open(&n);
         ck_assert_int_eq(n.fd, -1);
         notify_ready(&n);
-        notify_turn(&n, 5000);
+        notify_tick(&n, 5000);
         ck_assert_uint_eq(notify_deadline(&n), UINT64_MAX);
         notify_close(&n);
     }
@@ -173,25 +173,25 @@ START_TEST(progress_is_told_once_a_second)
     struct manager m;
     struct notify n;
     struct progress p = {0};
-    int told = 0;
+    int reported = 0;
     listen_at(&m, true);
     log_init(open("/dev/null", O_WRONLY | O_CLOEXEC), 0, LOG_INFO);
     notify_open(&n);
     for (uint64_t ms = 5000; ms <= 9500; ms += 100) {
-        progress_note(&p, &n, "snapshot", ms, 20000, ms);
+        progress_update(&p, &n, "snapshot", ms, 20000, ms);
         if (hear(&m)[0] == '\0')
             continue;
-        told++;
+        reported++;
         char wanted[96];
         snprintf(wanted, sizeof wanted, "STATUS=Starting: snapshot, %d of 20000\n",
-                 5000 + 1000 * told);
+                 5000 + 1000 * reported);
         ck_assert_ptr_nonnull(strstr(m.text, wanted));
         ck_assert_ptr_nonnull(strstr(m.text, "EXTEND_TIMEOUT_USEC=30000000\n"));
     }
-    ck_assert_int_eq(told, 4);
+    ck_assert_int_eq(reported, 4);
     progress_end(&p, 20000, 9600);
-    progress_note(&p, &n, "replay", 1, 2, 9700); /* a second from here */
-    progress_note(&p, &n, "replay", 2, 2, 10600);
+    progress_update(&p, &n, "replay", 1, 2, 9700); /* a second from here */
+    progress_update(&p, &n, "replay", 2, 2, 10600);
     ck_assert_str_eq(hear(&m), "");
     notify_close(&n);
     stop_listening(&m);
@@ -215,13 +215,13 @@ START_TEST(a_replay_that_waits_for_a_leader_is_silent)
     notify_open(&n.notify);
     n.replica = t.nodes[0].replica;
     node_begin_replay(&n);
-    ck_assert(n.start.is_replaying);
-    n.start.replay_from = n.start.replay_done = 0; /* the first was applied since */
+    ck_assert(n.startup.is_replaying);
+    n.startup.replay_from = n.startup.replay_done = 0; /* the first was applied since */
     for (int s = 0; s < 10; s++) {
         three_run(&t, 1000);
         node_watch_start(&n, t.now_ms);
     }
-    ck_assert(n.start.is_replaying);
+    ck_assert(n.startup.is_replaying);
     log_init(open("/dev/null", O_WRONLY | O_CLOEXEC), 0, LOG_INFO);
     rewind(log);
     ck_assert_uint_lt(fread(text, 1, sizeof text - 1, log), sizeof text - 1);

@@ -2,8 +2,8 @@
 
 #include <string.h>
 
-#define UNSENT_MOST     (1u << 20)
-#define UNANSWERED_MOST (4u << 20)
+#define UNSENT_MAX  (1u << 20)
+#define PENDING_MAX (4u << 20)
 
 static struct sockets *
 sockets_of(struct stream *s)
@@ -25,7 +25,7 @@ static struct login *
 log_in(struct stream *s, struct request *r)
 {
     sockets_of(s)->logins++;
-    stream_ask(s, r, 0, 0);
+    stream_send_request(s, r, 0, 0);
     return &sockets_of(s)->login;
 }
 
@@ -51,22 +51,22 @@ may_copy(struct stream *s)
 void
 sockets_open(struct sockets *s, const struct protocol *protocol, const void *options)
 {
-    static const struct stream_calls calls = {find_queue, log_in, log_out, peer_name,
-                                              may_copy};
+    static const struct stream_ops calls = {find_queue, log_in, log_out, peer_name,
+                                            may_copy};
     memset(s, 0, sizeof(*s));
     s->protocol = protocol;
     s->turn.now_ms = 1000;
     s->max_message_bytes = 65536;
     s->stream.due_ms = UINT64_MAX;
-    s->stream.calls = &calls;
-    s->stream.turn = &s->turn;
+    s->stream.ops = &calls;
+    s->stream.tick = &s->turn;
     s->stream.number = 5;
     s->stream.active_ms = s->turn.now_ms;
-    s->stream.unanswered_end = UNANSWERED_MOST;
-    s->stream.coming_end = UNSENT_MOST;
+    s->stream.pending_end = PENDING_MAX;
+    s->stream.coming_end = UNSENT_MAX;
     s->stream.out.spare = &s->spare;
     if (protocol->thread_new != NULL)
-        s->stream.tools = protocol->thread_new(options);
+        s->stream.thread_context = protocol->thread_new(options);
     s->stream.state = protocol->open(&s->stream);
 }
 
@@ -75,8 +75,8 @@ sockets_close(struct sockets *s)
 {
     s->protocol->close(&s->stream);
     if (s->protocol->thread_free != NULL)
-        s->protocol->thread_free(s->stream.tools);
-    parcel_chain_free(&s->turn.to_core);
+        s->protocol->thread_free(s->stream.thread_context);
+    rpc_list_free(&s->turn.to_core);
     output_fini(&s->stream.out);
     bytes_fini(&s->rest);
     bytes_fini(&s->spare);
@@ -87,10 +87,10 @@ sockets_take(struct sockets *s, struct slice data)
 {
     bytes_put_slice(&s->rest, data);
     size_t used = 1;
-    while (used > 0 && s->rest.size > 0 && stream_may_ask(&s->stream)) {
-        used = s->protocol->take(&s->stream, s->rest.data, s->rest.size);
+    while (used > 0 && s->rest.size > 0 && stream_may_request(&s->stream)) {
+        used = s->protocol->parse(&s->stream, s->rest.data, s->rest.size);
         if (s->stream.large_request != NULL) /* The output budget is never used up. */
-            mail_chain_add(&s->turn.to_core, &s->stream.large_request->mail);
+            mail_list_add(&s->turn.to_core, &s->stream.large_request->mail);
         s->stream.large_request = NULL;
         memmove(s->rest.data, s->rest.data + used, s->rest.size - used);
         s->rest.size -= used;
@@ -107,18 +107,18 @@ sockets_next(struct sockets *s)
     s->turn.to_core.first = mail->next;
     if (mail->next == NULL)
         s->turn.to_core.last = NULL;
-    struct request *r = CONTAINER_OF(mail, struct request, parcel.mail);
+    struct request *r = CONTAINER_OF(mail, struct request, rpc.mail);
     stream_count_reply(&s->stream, r->charged_bytes, r->expected_bytes);
     return r;
 }
 
 void
-sockets_give(struct sockets *s, struct parcel *parcel)
+sockets_give(struct sockets *s, struct rpc_msg *rpc)
 {
     if (s->stream.ending == ENDING_NONE)
-        s->protocol->give(&s->stream, parcel);
+        s->protocol->deliver(&s->stream, rpc);
     else
-        parcel_free(parcel);
+        rpc_free(rpc);
 }
 
 void
@@ -127,7 +127,7 @@ sockets_read(struct sockets *s, struct bytes *out)
     while (output_unsent_bytes(&s->stream.out) > 0) {
         struct slice record = output_next(&s->stream.out);
         bytes_put_slice(out, record);
-        output_take(&s->stream.out, record.size);
+        output_consume(&s->stream.out, record.size);
     }
     while (output_count_next(&s->stream.out) != NULL)
         ; /* each counts in its login */

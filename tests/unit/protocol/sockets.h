@@ -8,7 +8,7 @@
 struct sockets {
     const struct protocol *protocol;
     struct stream stream;
-    struct stream_turn turn;
+    struct stream_tick turn;
     struct bytes rest; /* what the protocol has not taken */
     struct bytes spare;
     _Atomic uint32_t max_message_bytes;
@@ -27,7 +27,7 @@ bool sockets_take(struct sockets *s, struct slice data);
 /* What was asked next; owned by the caller, who fills in its reply. NULL: nothing. */
 struct request *sockets_next(struct sockets *s);
 /* From the broker; takes it. */
-void sockets_give(struct sockets *s, struct parcel *parcel);
+void sockets_give(struct sockets *s, struct rpc_msg *rpc);
 /* All that was said since the last call goes into out. */
 void sockets_read(struct sockets *s, struct bytes *out);
 

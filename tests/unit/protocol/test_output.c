@@ -42,16 +42,16 @@ expect(const char *text)
 {
     struct slice record = output_next(&out);
     ck_assert(slice_equal(record, slice_from_text(text)));
-    output_take(&out, record.size);
+    output_consume(&out, record.size);
 }
 
 START_TEST(a_delivery_counts_when_its_last_byte_is_taken)
 {
     put_delivery("one", &login, 10);
     put_delivery("two", &login, 20);
-    output_take(&out, 2);
+    output_consume(&out, 2);
     ck_assert_ptr_null(output_count_next(&out));
-    output_take(&out, 3);
+    output_consume(&out, 3);
     ck_assert_ptr_eq(output_count_next(&out), &login);
     ck_assert_ptr_null(output_count_next(&out));
     ck_assert_uint_eq(login.account.frames_sent, 1);

@@ -15,13 +15,13 @@ main(void)
     srunner_add_suite(runner, suite_apply());
     srunner_add_suite(runner, suite_epoch());
     srunner_add_suite(runner, suite_model());
-    srunner_add_suite(runner, suite_journal());
-    srunner_add_suite(runner, suite_image());
-    srunner_add_suite(runner, suite_image_bad());
+    srunner_add_suite(runner, suite_undo_log());
+    srunner_add_suite(runner, suite_snapshot());
+    srunner_add_suite(runner, suite_snapshot_bad());
     srunner_add_suite(runner, suite_salvage());
     srunner_add_suite(runner, suite_format_version());
-    srunner_add_suite(runner, suite_trail());
-    srunner_add_suite(runner, suite_sweep());
+    srunner_add_suite(runner, suite_msg_history());
+    srunner_add_suite(runner, suite_bulk());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);
     srunner_free(runner);

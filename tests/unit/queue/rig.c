@@ -29,8 +29,8 @@ rig_init(struct rig *rig, uint64_t seed)
     rig->now_ms = START_MS;
     rig->a = state_new();
     rig->b = state_new();
-    rig->journal = journal_new();
-    rig->a->journal = rig->journal;
+    rig->undo_log = undo_log_new();
+    rig->a->undo_log = rig->undo_log;
 }
 
 void
@@ -38,7 +38,7 @@ rig_fini(struct rig *rig)
 {
     state_free(rig->a);
     state_free(rig->b);
-    journal_free(rig->journal);
+    undo_log_free(rig->undo_log);
     for (int i = 0; i < RIG_IN_FLIGHT_MAX; i++)
         bytes_fini(&rig->in_flight[i].bytes);
     bytes_fini(&rig->entry);
@@ -59,7 +59,7 @@ rig_end(struct rig *rig)
 {
     ck_assert(rig->has_turn && rig->in_flight_count < RIG_IN_FLIGHT_MAX);
     rig->index += 1 + rig_random(rig, 2);
-    journal_mark(rig->a, rig->index, rig->now_ms);
+    undo_log_mark(rig->a, rig->index, rig->now_ms);
     struct bytes *kept = &rig->in_flight[rig->in_flight_count].bytes;
     bytes_clear(kept);
     bytes_put(kept, rig->entry.data, rig->entry.size);
@@ -92,7 +92,7 @@ rig_commit(struct rig *rig, uint32_t count)
             slice_of(rig->in_flight[i].bytes.data, rig->in_flight[i].bytes.size);
         state_apply(rig->b, rig->in_flight[i].index, entry);
     }
-    journal_commit(rig->a, rig->in_flight[count - 1].index);
+    undo_log_commit(rig->a, rig->in_flight[count - 1].index);
     for (uint32_t i = 0; i < count; i++)
         bytes_fini(&rig->in_flight[i].bytes);
     rig->in_flight_count -= count;
@@ -105,13 +105,13 @@ void
 rig_rollback(struct rig *rig)
 {
     state_drop_volatile(rig->a);
-    journal_rollback(rig->a);
-    ck_assert(journal_is_empty(rig->journal));
+    undo_log_rollback(rig->a);
+    ck_assert(undo_log_is_empty(rig->undo_log));
     rig->in_flight_count = 0;
     rig->has_turn = false;
     rig->index = rig->b->applied;
     ck_assert_uint_eq(rig->a->applied, rig->b->applied);
-    ck_assert_uint_eq(rig->a->stamp_ms, rig->b->stamp_ms);
+    ck_assert_uint_eq(rig->a->timestamp_ms, rig->b->timestamp_ms);
 }
 
 void
@@ -201,11 +201,11 @@ rig_session(struct rig *rig, struct queue *q, uint32_t capacity)
     return session_open(rig->a, q, &record.session, is_link);
 }
 
-struct returning
+struct requeue
 rig_returning(const struct rig *rig, const struct queue *q)
 {
     const struct queue *target = queue_dead_target(rig->a, q);
-    return (struct returning){
+    return (struct requeue){
         .now_ms = rig->now_ms,
         .order = q->next_order,
         .dead_order = target == NULL ? 0 : target->next_order,
@@ -252,19 +252,19 @@ fill_sample_publish(struct record_publish *publish)
 }
 
 static void
-fill_sample_sweep(struct record *record)
+fill_sample_bulk(struct record *record)
 {
-    struct record_sweep *sweep = &record->sweep;
-    sweep->first = uuid7_make(1796000000123u, 5, 77);
-    sweep->last = uuid7_make(1796000000999u, 5, 77);
-    sweep->count = 12;
-    sweep->places = SWEEP_DEAD;
-    sweep->reasons = 1u << DEAD_NACK | 1u << DEAD_MOVED;
-    sweep->before_ms = 1796000007777u;
-    sweep->key = slice_from_text("k-1");
+    struct record_bulk *bulk = &record->bulk;
+    bulk->first = uuid7_make(1796000000123u, 5, 77);
+    bulk->last = uuid7_make(1796000000999u, 5, 77);
+    bulk->count = 12;
+    bulk->states = BULK_STATE_DEAD;
+    bulk->reasons = 1u << DEAD_NACK | 1u << DEAD_MOVED;
+    bulk->before_ms = 1796000007777u;
+    bulk->key = slice_from_text("k-1");
     if (record->type == RECORD_REDRIVE_SOME) {
-        sweep->is_redrive = true;
-        sweep->order = 4711;
+        bulk->is_redrive = true;
+        bulk->order = 4711;
     }
 }
 
@@ -333,10 +333,10 @@ rig_sample(enum record_type type)
     } else if (type == RECORD_PUBLISH) {
         fill_sample_publish(&record.publish);
     } else if ((type >= RECORD_SESSION_OPEN && type <= RECORD_SESSION_RECEIVED) ||
-               type == RECORD_SESSION_CLOSE || type == RECORD_SESSION_ATTACH) {
+               type == RECORD_SESSION_CLOSE || type == RECORD_SESSION_REATTACH) {
         fill_sample(&record);
     } else if (type == RECORD_REDRIVE_SOME || type == RECORD_PURGE) {
-        fill_sample_sweep(&record);
+        fill_sample_bulk(&record);
     } else if (type == RECORD_STATS_ROW) {
         record.stats.at_secs = 1796000000;
         for (int i = 0; i < STATS_COLUMNS; i++)
@@ -363,9 +363,10 @@ rig_sample(enum record_type type)
             .topic = 3, .is_behind = true, .filter = {"a,b", "news/"}};
     } else if (type == RECORD_FEED) {
         record.feed = (struct record_feed){.cursor = {4711, 12}, .count = 3};
-    } else if (type == RECORD_RUN_SET) {
-        record.run = (struct queue_run){.total = 9, .key_size = 1, .target_name = "to"};
-    } else if (type == RECORD_RUN_STEP) {
+    } else if (type == RECORD_TASK_SET) {
+        record.task =
+            (struct queue_task){.total = 9, .key_size = 1, .target_name = "to"};
+    } else if (type == RECORD_TASK_STEP) {
         record.step.moves = slice_of("id of 16 letters\7\0\0\0\0\0\0", 24);
     } else if (type == RECORD_LEASES_OVER) {
         record.over.count = 12;

@@ -14,7 +14,7 @@
 struct rig {
     struct state *a;
     struct state *b;
-    struct journal *journal;
+    struct undo_log *undo_log;
     struct bytes entry; /* of this turn */
     bool has_turn;
     struct {
@@ -53,7 +53,7 @@ struct message *
 rig_publish(struct rig *rig, struct queue *q, uint8_t durability, const char *body);
 struct session *rig_session(struct rig *rig, struct queue *q, uint32_t capacity);
 /* How messages of q come back now, on the leader. */
-struct returning rig_returning(const struct rig *rig, const struct queue *q);
+struct requeue rig_returning(const struct rig *rig, const struct queue *q);
 void rig_assign(struct rig *rig, struct message *m, struct session *x);
 
 /* One random action on a; now and then it finds nothing to do. */

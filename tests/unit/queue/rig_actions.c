@@ -28,8 +28,8 @@ pick_node(struct rig *rig, const struct tree *tree)
 static struct session *
 pick_session(struct rig *rig, const struct queue *q)
 {
-    struct tree_node *node = pick_node(rig, &q->line);
-    return node == NULL ? NULL : CONTAINER_OF(node, struct session, in_line);
+    struct tree_node *node = pick_node(rig, &q->session_order);
+    return node == NULL ? NULL : CONTAINER_OF(node, struct session, in_session_order);
 }
 
 static struct message *
@@ -43,12 +43,12 @@ static struct message *
 pick_held(struct rig *rig, const struct queue *q)
 {
     struct session *x = pick_session(rig, q);
-    if (x == NULL || x->held_count == 0)
+    if (x == NULL || x->unacked_count == 0)
         return NULL;
-    struct list_node *node = list_first(&x->held);
-    for (uint64_t steps = rig_random(rig, x->held_count); steps > 0; steps--)
+    struct list_node *node = list_first(&x->unacked);
+    for (uint64_t steps = rig_random(rig, x->unacked_count); steps > 0; steps--)
         node = node->next;
-    return CONTAINER_OF(node, struct message, in_held);
+    return CONTAINER_OF(node, struct message, in_unacked);
 }
 
 static struct queue *
@@ -92,7 +92,7 @@ act_assign(struct rig *rig, struct queue *q)
 {
     struct session *x = pick_session(rig, q);
     struct tree_node *node = pick_node(rig, &q->waiting);
-    if (x != NULL && node != NULL && x->held_count < x->capacity)
+    if (x != NULL && node != NULL && x->unacked_count < x->capacity)
         rig_assign(rig, CONTAINER_OF(node, struct message, in_waiting), x);
 }
 
@@ -107,9 +107,9 @@ act_held(struct rig *rig, struct queue *q)
         log_message(rig, RECORD_ACK, m, 0);
         message_remove(rig->a, m);
     } else if (choice == 2 && m->fields.durability > 0) {
-        struct returning how = rig_returning(rig, q);
+        struct requeue how = rig_returning(rig, q);
         log_message(rig, RECORD_NACK, m, 0);
-        message_die(rig->a, m, DEAD_NACK, &how);
+        message_dead_letter(rig->a, m, DEAD_NACK, &how);
     } else {
         uint64_t order = q->next_order;
         log_message(rig, RECORD_RELEASE, m, order);
@@ -124,9 +124,9 @@ act_delete(struct rig *rig, struct queue *q)
     if (m == NULL)
         return;
     if (m->fields.durability > 0 && rig_random(rig, 2) == 0) {
-        struct returning how = rig_returning(rig, q);
+        struct requeue how = rig_returning(rig, q);
         log_message(rig, RECORD_MOVE_TO_DLQ, m, 0);
-        message_die(rig->a, m, DEAD_MOVED, &how);
+        message_dead_letter(rig->a, m, DEAD_MOVED, &how);
         return;
     }
     log_message(rig, RECORD_DELETE, m, 0);
@@ -159,13 +159,13 @@ act_lease(struct rig *rig, struct queue *q)
     struct message *m = from == &q->leased
                             ? CONTAINER_OF(node, struct message, in_leased)
                             : CONTAINER_OF(node, struct message, in_waiting);
-    bool is_new =
-        m->place == PLACE_WAITING && (m->given.lease == 0 || rig_random(rig, 2) == 0);
+    bool is_new = m->state == MESSAGE_WAITING &&
+                  (m->delivery.lease == 0 || rig_random(rig, 2) == 0);
     struct record record = {.type = is_new ? RECORD_LEASE : RECORD_EXTEND,
                             .queue = q->number};
     record.lease = (struct record_lease){
         .id = m->id,
-        .lease = m->given.lease + (is_new || rig_random(rig, 2) == 0),
+        .lease = m->delivery.lease + (is_new || rig_random(rig, 2) == 0),
         .until_ms = rig->now_ms + rig_random(rig, 200),
     };
     if (m->fields.durability > 0)
@@ -180,22 +180,22 @@ act_lease(struct rig *rig, struct queue *q)
 static void
 act_return(struct rig *rig, struct queue *q)
 {
-    struct returning how = rig_returning(rig, q);
+    struct requeue how = rig_returning(rig, q);
     struct record record = {.type = RECORD_LEASES_OVER, .queue = q->number};
     struct tree_node *node = pick_node(rig, &q->leased);
     struct message *m = rig_random(rig, 2) == 0 ? pick_held(rig, q) : NULL;
     if (m == NULL && node != NULL && rig_random(rig, 2) == 0)
         m = CONTAINER_OF(node, struct message, in_leased);
     if (m != NULL) {
-        how.is_unseen = m->place == PLACE_HELD && rig_random(rig, 3) == 0;
+        how.is_unseen = m->state == MESSAGE_UNACKED && rig_random(rig, 3) == 0;
         how.ready_ms = rig_random(rig, 2) * (rig->now_ms + rig_random(rig, 1000));
-        how.kind = TRAIL_RELEASED;
+        how.kind = MSG_HISTORY_RELEASED;
         record.type = RECORD_RETURN;
         record.back = (struct record_return){m->id, how.ready_ms, how.order,
                                              how.dead_order, how.is_unseen};
         if (m->fields.durability > 0)
             rig_log(rig, &record);
-        message_return(rig->a, m, &how);
+        message_requeue(rig->a, m, &how);
         return;
     }
     record.over = (struct record_leases_over){0, how.order, how.dead_order};
@@ -218,7 +218,7 @@ act_fate(struct rig *rig, const struct queue *q)
                     {SETTING_ON_EXHAUSTED, 2},
                     {SETTING_ON_REJECT, 2},
                     {SETTING_RETRY_DELAY_SECS, 3},
-                    {SETTING_DEAD_LETTERS_TO, 0},
+                    {SETTING_DEAD_LETTER_QUEUE, 0},
                     {SETTING_KEY_LIMIT, 3},
                     {SETTING_KEY_MODE, KEY_MODE_FAIR + 1}};
     /* The last one changes only while the queue is empty. */
@@ -228,7 +228,7 @@ act_fate(struct rig *rig, const struct queue *q)
             settings[i].below == 0 ? rig->a->next_queue : settings[i].below;
         record.settings.items[i].id = settings[i].id;
         record.settings.items[i].value =
-            rig_random(rig, below) + setting_info(settings[i].id)->least;
+            rig_random(rig, below) + setting_info(settings[i].id)->min;
     }
     record.settings.count = count;
     rig_do(rig, &record);
@@ -248,7 +248,7 @@ act_reason(struct rig *rig, struct queue *q)
 {
     const struct message *m = pick_message(rig, &q->dead);
     struct record record = {.type = RECORD_REASON, .queue = q->number};
-    if (m == NULL || m->trail == NULL)
+    if (m == NULL || m->history == NULL)
         return;
     record.reason =
         (struct record_reason){m->id, slice_of("no stock", 1 + rig_random(rig, 8))};
@@ -275,7 +275,7 @@ act_session(struct rig *rig, struct queue *q)
 {
     struct session *x = pick_session(rig, q);
     struct record record = {.queue = q->number};
-    if (x == NULL || (q->line.count < 6 && rig_random(rig, 3) == 0)) {
+    if (x == NULL || (q->session_order.count < 6 && rig_random(rig, 3) == 0)) {
         rig_session(rig, q, 1 + (uint32_t)rig_random(rig, 5));
         return;
     }
@@ -285,7 +285,7 @@ act_session(struct rig *rig, struct queue *q)
     if (choice == 0) {
         bool is_close = rig_random(rig, 2) == 0;
         record.type = is_close ? RECORD_SESSION_CLOSE : RECORD_SESSION_END;
-        struct returning how = rig_returning(rig, q);
+        struct requeue how = rig_returning(rig, q);
         record.session.order = how.order;
         record.session.dead_order = how.dead_order;
         rig_log(rig, &record);
@@ -382,31 +382,32 @@ act_rare(struct rig *rig, struct queue *q)
 
 /* Of the durable ones between two ids: what every node finds. */
 static uint32_t
-count_sweep(const struct queue *q, const struct record_sweep *fields)
+count_bulk(const struct queue *q, const struct record_bulk *fields)
 {
-    struct sweep sweep;
+    struct bulk_iterator bulk;
     const struct message *m;
     uint32_t count = 0;
-    sweep_begin(&sweep, q, fields);
-    while ((m = sweep_next(&sweep)) != NULL)
+    bulk_begin(&bulk, q, fields);
+    while ((m = bulk_next(&bulk)) != NULL)
         count += m->fields.durability > 0;
     return count;
 }
 
 static void
-act_sweep(struct rig *rig, struct queue *q)
+act_bulk(struct rig *rig, struct queue *q)
 {
-    static const uint8_t places[] = {SWEEP_DEAD, SWEEP_DEAD, SWEEP_WAITING, SWEEP_HELD,
-                                     SWEEP_WAITING | SWEEP_HELD};
+    static const uint8_t places[] = {BULK_STATE_DEAD, BULK_STATE_DEAD,
+                                     BULK_STATE_WAITING, BULK_STATE_IN_FLIGHT,
+                                     BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT};
     struct record record;
     memset(&record, 0, sizeof record);
-    struct record_sweep *fields = &record.sweep;
-    fields->places = places[rig_random(rig, 5)];
-    fields->is_redrive = fields->places == SWEEP_DEAD && rig_random(rig, 2) == 0;
+    struct record_bulk *fields = &record.bulk;
+    fields->states = places[rig_random(rig, 5)];
+    fields->is_redrive = fields->states == BULK_STATE_DEAD && rig_random(rig, 2) == 0;
     record.type = fields->is_redrive ? RECORD_REDRIVE_SOME : RECORD_PURGE;
     record.queue = q->number;
     struct message *from =
-        pick_message(rig, fields->places == SWEEP_DEAD ? &q->dead : &q->messages);
+        pick_message(rig, fields->states == BULK_STATE_DEAD ? &q->dead : &q->messages);
     if (from == NULL)
         return;
     if (rig_random(rig, 2) == 0)
@@ -414,13 +415,13 @@ act_sweep(struct rig *rig, struct queue *q)
     memset(&fields->last, 0xff, sizeof fields->last);
     if (rig_random(rig, 2) == 0)
         fields->last = from->id;
-    if (fields->places == SWEEP_DEAD) {
+    if (fields->states == BULK_STATE_DEAD) {
         fields->reasons = (uint8_t)rig_random(rig, 8);
         fields->before_ms = rig_random(rig, 2) * rig->now_ms;
     }
     if (fields->is_redrive)
         fields->order = q->next_order;
-    fields->count = count_sweep(q, fields);
+    fields->count = count_bulk(q, fields);
     if (fields->count > 0)
         rig_do(rig, &record);
 }
@@ -449,7 +450,7 @@ rig_act(struct rig *rig)
     else if (choice < 172)
         act_dead(rig, q);
     else if (choice < 174)
-        act_sweep(rig, q);
+        act_bulk(rig, q);
     else if (choice < 190)
         act_session(rig, q);
     else if (choice < 198)

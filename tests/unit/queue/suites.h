@@ -11,12 +11,12 @@ Suite *suite_history(void);
 Suite *suite_apply(void);
 Suite *suite_epoch(void);
 Suite *suite_model(void);
-Suite *suite_journal(void);
-Suite *suite_image(void);
-Suite *suite_image_bad(void);
+Suite *suite_undo_log(void);
+Suite *suite_snapshot(void);
+Suite *suite_snapshot_bad(void);
 Suite *suite_salvage(void);
 Suite *suite_format_version(void);
-Suite *suite_trail(void);
-Suite *suite_sweep(void);
+Suite *suite_msg_history(void);
+Suite *suite_bulk(void);
 
 #endif

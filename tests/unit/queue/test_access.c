@@ -34,7 +34,7 @@ START_TEST(a_key_is_replaced_and_taken_back_whole)
     rig_rollback(&rig);
     ck_assert_uint_eq(state_digest(rig.a), before);
     ck_assert_uint_gt(rig.a->access_version, version);
-    const struct kept_access *kept = access_find(rig.a, BILLING);
+    const struct stored_access *kept = access_find(rig.a, BILLING);
     ck_assert(slice_equal(kept->fields.secrets[0], slice_from_text("s3cret")));
     ck_assert(slice_equal(kept->fields.secrets[1], slice_from_text("older")));
     turn(&rig, &record);

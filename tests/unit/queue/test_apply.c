@@ -67,11 +67,11 @@ START_TEST(an_assigned_message_counts_a_delivery_and_marks_its_session)
     struct session *x = rig_session(&rig, q, 3);
     ck_assert(!x->has_received);
     rig_assign(&rig, m, x);
-    ck_assert(x->has_received && m->holder == x && m->deliveries == 1);
-    ck_assert_uint_eq(q->counts.held, 1);
+    ck_assert(x->has_received && m->consumer == x && m->deliveries == 1);
+    ck_assert_uint_eq(q->counts.in_flight, 1);
     ck_assert_uint_eq(q->waiting.count, 0);
     message_release(rig.a, m, q->next_order, rig.now_ms);
-    ck_assert_ptr_null(m->holder);
+    ck_assert_ptr_null(m->consumer);
     ck_assert_uint_eq(m->deliveries, 1);
     ck_assert_ptr_eq(first_waiting(), m);
     rig_check(rig.a);
@@ -114,8 +114,7 @@ START_TEST(the_end_of_a_session_gives_back_durable_ones_first)
     record.session.session = x->number;
     record.session.order = order;
     rig_log(&rig, &record);
-    session_end(rig.a, x,
-                &(struct returning){.now_ms = rig.now_ms + 5, .order = order});
+    session_end(rig.a, x, &(struct requeue){.now_ms = rig.now_ms + 5, .order = order});
     ck_assert_uint_eq(m[1]->order, order);
     ck_assert_uint_eq(m[3]->order, order + 1);
     ck_assert_uint_eq(m[4]->order, order + 2);
@@ -123,7 +122,7 @@ START_TEST(the_end_of_a_session_gives_back_durable_ones_first)
     ck_assert_uint_eq(m[2]->order, order + 4);
     ck_assert_uint_eq(q->next_order, order + 5);
     ck_assert_uint_eq(m[4]->ready_ms, rig.now_ms + 5);
-    ck_assert_uint_eq(q->line.count, 0);
+    ck_assert_uint_eq(q->session_order.count, 0);
     rig_check(rig.a);
 }
 END_TEST
@@ -193,11 +192,11 @@ START_TEST(dropping_durability_0_takes_it_from_everywhere)
         if (i < 5)
             rig_assign(&rig, m, x);
     }
-    ck_assert_uint_eq(x->held_count, 5);
+    ck_assert_uint_eq(x->unacked_count, 5);
     uint64_t digest = state_digest(rig.a);
     state_drop_volatile(rig.a);
     ck_assert_uint_eq(state_digest(rig.a), digest);
-    ck_assert_uint_eq(x->held_count, 3);
+    ck_assert_uint_eq(x->unacked_count, 3);
     ck_assert_uint_eq(q->counts.messages, 6);
     rig_check(rig.a);
 }
@@ -224,7 +223,7 @@ START_TEST(the_digest_sees_every_replicated_change)
         else
             session_end(
                 rig.a, x,
-                &(struct returning){.now_ms = rig.now_ms, .order = q->next_order});
+                &(struct requeue){.now_ms = rig.now_ms, .order = q->next_order});
         ck_assert_uint_ne(state_digest(rig.a), last);
         last = state_digest(rig.a);
     }
@@ -275,12 +274,12 @@ START_TEST(an_entry_that_cannot_be_read_stops_the_node)
 }
 END_TEST
 
-START_TEST(a_stamp_that_goes_back_stops_the_node)
+START_TEST(a_timestamp_that_goes_back_stops_the_node)
 {
     quiet();
     struct bytes out = {0};
     rig_end(&rig);
-    entry_begin(&out, rig.a->stamp_ms - 1);
+    entry_begin(&out, rig.a->timestamp_ms - 1);
     state_apply(rig.a, rig.a->applied + 1, slice_of(out.data, out.size));
 }
 END_TEST
@@ -323,8 +322,8 @@ START_TEST(a_later_field_stands_between_the_head_and_the_key)
                             slice_from_text("Hello"));
     entry_begin(&out, 1000);
     entry_add(&out, &record);
-    ck_assert_uint_eq(out.size, RECORD_HEADER_BYTES + 5 + sizeof urgent);
-    ck_assert_mem_eq(out.data + RECORD_HEADER_BYTES + 5, urgent, sizeof urgent);
+    ck_assert_uint_eq(out.size, ENTRY_HEADER_BYTES + 5 + sizeof urgent);
+    ck_assert_mem_eq(out.data + ENTRY_HEADER_BYTES + 5, urgent, sizeof urgent);
     ck_assert_int_eq(entry_open(&reader, slice_of(out.data, out.size)), ST_OK);
     ck_assert_int_eq(entry_next(&reader, &record), ST_OK);
     ck_assert_uint_eq(record.publish.fields.priority, 3);
@@ -359,12 +358,12 @@ START_TEST(a_queue_that_knows_too_many_dedupids_forgets_the_oldest)
     struct record_publish publish = {.fields = message_fields_default()};
     commit_turn();
     struct queue *to = state_queue(rig.b, q->number);
-    for (uint32_t i = 0; i <= DEDUPS_MOST; i++) {
+    for (uint32_t i = 0; i <= DEDUPS_MAX; i++) {
         publish.id = uuid7_make(1, 0, i);
         publish.dedup = slice_of(&i, sizeof i);
         dedup_add(rig.b, to, &publish);
     }
-    ck_assert_uint_eq(to->dedups.count, DEDUPS_MOST);
+    ck_assert_uint_eq(to->dedups.count, DEDUPS_MAX);
     uint32_t oldest = 0;
     ck_assert_ptr_null(dedup_lookup(to, slice_of(&oldest, sizeof oldest)));
     oldest++;
@@ -378,10 +377,10 @@ START_TEST(a_broken_invariant_is_told_in_words_and_numbers)
     const struct message *m = rig_publish(&rig, q, 1, "x");
     ck_assert(state_check(rig.a, fault));
     ck_assert_str_eq(fault, "");
-    q->counts.held = 7;
+    q->counts.in_flight = 7;
     ck_assert(!state_check(rig.a, fault));
     ck_assert_ptr_nonnull(strstr(fault, "held messages: the count is 7, there are 0"));
-    q->counts.held = 0;
+    q->counts.in_flight = 0;
     q->next_order = m->order;
     ck_assert(!state_check(rig.a, fault));
     ck_assert_ptr_nonnull(strstr(fault, "an order that the queue has not given yet"));
@@ -415,7 +414,7 @@ suite_apply(void)
                                 SIGABRT);
     tcase_add_test_raise_signal(tc, an_entry_that_cannot_be_read_stops_the_node,
                                 SIGABRT);
-    tcase_add_test_raise_signal(tc, a_stamp_that_goes_back_stops_the_node, SIGABRT);
+    tcase_add_test_raise_signal(tc, a_timestamp_that_goes_back_stops_the_node, SIGABRT);
     suite_add_tcase(suite, tc);
     tc = tcase_create("limits");
     tcase_add_checked_fixture(tc, setup, teardown);

@@ -47,26 +47,26 @@ bury_all(void)
 }
 
 static struct record
-sweep_of(enum record_type type, uint8_t places)
+bulk_of(enum record_type type, uint8_t places)
 {
     struct record record;
     memset(&record, 0, sizeof record);
     record.type = type;
     record.queue = q->number;
-    record.sweep.places = places;
-    record.sweep.is_redrive = type == RECORD_REDRIVE_SOME;
-    record.sweep.order = q->next_order;
-    memset(&record.sweep.last, 0xff, sizeof record.sweep.last);
+    record.bulk.states = places;
+    record.bulk.is_redrive = type == RECORD_REDRIVE_SOME;
+    record.bulk.order = q->next_order;
+    memset(&record.bulk.last, 0xff, sizeof record.bulk.last);
     return record;
 }
 
 static uint32_t
-found(const struct record_sweep *fields)
+found(const struct record_bulk *fields)
 {
-    struct sweep sweep;
+    struct bulk_iterator bulk;
     uint32_t count = 0;
-    sweep_begin(&sweep, q, fields);
-    while (sweep_next(&sweep) != NULL)
+    bulk_begin(&bulk, q, fields);
+    while (bulk_next(&bulk) != NULL)
         count++;
     return count;
 }
@@ -74,15 +74,15 @@ found(const struct record_sweep *fields)
 START_TEST(a_redrive_puts_them_behind_the_others_in_the_order_of_their_ids)
 {
     bury_all();
-    struct record record = sweep_of(RECORD_REDRIVE_SOME, SWEEP_DEAD);
-    record.sweep.count = 9;
+    struct record record = bulk_of(RECORD_REDRIVE_SOME, BULK_STATE_DEAD);
+    record.bulk.count = 9;
     uint64_t first = q->next_order;
     state_apply_record(rig.a, &record, 20000);
     ck_assert_uint_eq(q->counts.dead, 0);
     for (uint64_t i = 0, at = 0; i < MESSAGES; i++) {
         if (i == 4)
             continue;
-        ck_assert_int_eq(m[i]->place, PLACE_WAITING);
+        ck_assert_int_eq(m[i]->state, MESSAGE_WAITING);
         ck_assert_uint_eq(m[i]->order, first + at++);
         ck_assert_uint_eq(m[i]->ready_ms, 20000);
         ck_assert_uint_eq(m[i]->deliveries, 0);
@@ -94,19 +94,19 @@ END_TEST
 START_TEST(reason_time_key_and_ids_choose)
 {
     bury_all();
-    struct record record = sweep_of(RECORD_REDRIVE_SOME, SWEEP_DEAD);
-    record.sweep.reasons = 1u << DEAD_NACK;
-    ck_assert_uint_eq(found(&record.sweep), 4);
-    record.sweep.before_ms = 10006;
-    ck_assert_uint_eq(found(&record.sweep), 2);
-    record.sweep.reasons = 0;
-    ck_assert_uint_eq(found(&record.sweep), 5);
-    record.sweep.first = m[1]->id;
-    ck_assert_uint_eq(found(&record.sweep), 4);
-    record.sweep.last = m[3]->id;
-    ck_assert_uint_eq(found(&record.sweep), 3);
-    record.sweep.key = slice_from_text("other");
-    ck_assert_uint_eq(found(&record.sweep), 0);
+    struct record record = bulk_of(RECORD_REDRIVE_SOME, BULK_STATE_DEAD);
+    record.bulk.reasons = 1u << DEAD_NACK;
+    ck_assert_uint_eq(found(&record.bulk), 4);
+    record.bulk.before_ms = 10006;
+    ck_assert_uint_eq(found(&record.bulk), 2);
+    record.bulk.reasons = 0;
+    ck_assert_uint_eq(found(&record.bulk), 5);
+    record.bulk.first = m[1]->id;
+    ck_assert_uint_eq(found(&record.bulk), 4);
+    record.bulk.last = m[3]->id;
+    ck_assert_uint_eq(found(&record.bulk), 3);
+    record.bulk.key = slice_from_text("other");
+    ck_assert_uint_eq(found(&record.bulk), 0);
 }
 END_TEST
 
@@ -114,10 +114,10 @@ START_TEST(a_damaged_one_is_not_redriven)
 {
     bury_all();
     m[2]->is_damaged = true;
-    struct record record = sweep_of(RECORD_REDRIVE_SOME, SWEEP_DEAD);
-    ck_assert_uint_eq(found(&record.sweep), 8);
-    record = sweep_of(RECORD_PURGE, SWEEP_DEAD);
-    ck_assert_uint_eq(found(&record.sweep), 9);
+    struct record record = bulk_of(RECORD_REDRIVE_SOME, BULK_STATE_DEAD);
+    ck_assert_uint_eq(found(&record.bulk), 8);
+    record = bulk_of(RECORD_PURGE, BULK_STATE_DEAD);
+    ck_assert_uint_eq(found(&record.bulk), 9);
     m[2]->is_damaged = false;
 }
 END_TEST
@@ -127,8 +127,8 @@ START_TEST(a_purge_takes_the_places_it_names_and_followers_agree)
     struct session *x = rig_session(&rig, q, 5);
     rig_assign(&rig, m[0], x);
     rig_assign(&rig, m[1], x);
-    struct record record = sweep_of(RECORD_PURGE, SWEEP_WAITING);
-    record.sweep.count = 7; /* durable ones */
+    struct record record = bulk_of(RECORD_PURGE, BULK_STATE_WAITING);
+    record.bulk.count = 7; /* durable ones */
     rig_do(&rig, &record);
     ck_assert_uint_eq(q->counts.messages, 3); /* held, and the one of durability 0 */
     rig_end(&rig);
@@ -136,13 +136,13 @@ START_TEST(a_purge_takes_the_places_it_names_and_followers_agree)
     ck_assert_uint_eq(state_digest(rig.a), state_digest(rig.b));
     rig_begin(&rig);
     uint64_t before = state_digest(rig.a);
-    record = sweep_of(RECORD_PURGE, SWEEP_WAITING | SWEEP_HELD);
-    record.sweep.count = 2;
+    record = bulk_of(RECORD_PURGE, BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT);
+    record.bulk.count = 2;
     rig_do(&rig, &record);
-    ck_assert_uint_eq(x->held_count, 0);
+    ck_assert_uint_eq(x->unacked_count, 0);
     rig_rollback(&rig);
     ck_assert_uint_eq(state_digest(rig.a), before);
-    ck_assert_uint_eq(x->held_count, 2);
+    ck_assert_uint_eq(x->unacked_count, 2);
     rig_begin(&rig);
 }
 END_TEST
@@ -151,47 +151,49 @@ START_TEST(a_node_that_finds_others_stops)
 {
     quiet();
     bury_all();
-    struct record record = sweep_of(RECORD_REDRIVE_SOME, SWEEP_DEAD);
-    record.sweep.count = 8;
+    struct record record = bulk_of(RECORD_REDRIVE_SOME, BULK_STATE_DEAD);
+    record.bulk.count = 8;
     state_apply_record(rig.a, &record, 20000);
 }
 END_TEST
 
 /* A sweep with one byte of its fields changed. */
 static enum status
-read_sweep_with(enum record_type type, size_t offset, uint8_t value)
+read_bulk_with(enum record_type type, size_t offset, uint8_t value)
 {
     struct bytes out = {0};
     struct entry_reader reader;
     struct record record = rig_sample(type);
     entry_begin(&out, 5);
     entry_add(&out, &record);
-    out.data[RECORD_HEADER_BYTES + 5 + offset] = value;
+    out.data[ENTRY_HEADER_BYTES + 5 + offset] = value;
     ck_assert_int_eq(entry_open(&reader, slice_of(out.data, out.size)), ST_OK);
     enum status status = entry_next(&reader, &record);
     bytes_fini(&out);
     return status;
 }
 
-START_TEST(a_sweep_that_no_leader_writes_is_refused)
+START_TEST(a_bulk_that_no_leader_writes_is_refused)
 {
-    ck_assert_int_eq(read_sweep_with(RECORD_PURGE, 40, SWEEP_DEAD), ST_OK);
-    ck_assert_int_eq(read_sweep_with(RECORD_PURGE, 40, 0), ST_CORRUPT);
-    ck_assert_int_eq(read_sweep_with(RECORD_PURGE, 40, SWEEP_DEAD | SWEEP_WAITING),
+    ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 40, BULK_STATE_DEAD), ST_OK);
+    ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 40, 0), ST_CORRUPT);
+    ck_assert_int_eq(
+        read_bulk_with(RECORD_PURGE, 40, BULK_STATE_DEAD | BULK_STATE_WAITING),
+        ST_CORRUPT);
+    ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 40, BULK_STATE_WAITING), ST_CORRUPT);
+    ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 41, 1u << DEAD_REASONS), ST_CORRUPT);
+    ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 36, 0), ST_CORRUPT); /* count */
+    ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 39, 1), ST_CORRUPT);
+    ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 20, 0), ST_CORRUPT); /* last */
+    ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 49, 1), ST_CORRUPT); /* time */
+    ck_assert_int_eq(read_bulk_with(RECORD_REDRIVE_SOME, 58, 0x40), ST_CORRUPT);
+    ck_assert_int_eq(read_bulk_with(RECORD_REDRIVE_SOME, 40, BULK_STATE_IN_FLIGHT),
                      ST_CORRUPT);
-    ck_assert_int_eq(read_sweep_with(RECORD_PURGE, 40, SWEEP_WAITING), ST_CORRUPT);
-    ck_assert_int_eq(read_sweep_with(RECORD_PURGE, 41, 1u << DEAD_REASONS), ST_CORRUPT);
-    ck_assert_int_eq(read_sweep_with(RECORD_PURGE, 36, 0), ST_CORRUPT); /* count */
-    ck_assert_int_eq(read_sweep_with(RECORD_PURGE, 39, 1), ST_CORRUPT);
-    ck_assert_int_eq(read_sweep_with(RECORD_PURGE, 20, 0), ST_CORRUPT); /* last */
-    ck_assert_int_eq(read_sweep_with(RECORD_PURGE, 49, 1), ST_CORRUPT); /* time */
-    ck_assert_int_eq(read_sweep_with(RECORD_REDRIVE_SOME, 58, 0x40), ST_CORRUPT);
-    ck_assert_int_eq(read_sweep_with(RECORD_REDRIVE_SOME, 40, SWEEP_HELD), ST_CORRUPT);
 }
 END_TEST
 
 Suite *
-suite_sweep(void)
+suite_bulk(void)
 {
     Suite *suite = suite_create("sweep");
     TCase *tc = tcase_create("sweep");
@@ -201,7 +203,7 @@ suite_sweep(void)
     tcase_add_test(tc, a_damaged_one_is_not_redriven);
     tcase_add_test(tc, a_purge_takes_the_places_it_names_and_followers_agree);
     tcase_add_test_raise_signal(tc, a_node_that_finds_others_stops, 6);
-    tcase_add_test(tc, a_sweep_that_no_leader_writes_is_refused);
+    tcase_add_test(tc, a_bulk_that_no_leader_writes_is_refused);
     suite_add_tcase(suite, tc);
     return suite;
 }

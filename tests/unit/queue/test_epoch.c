@@ -57,14 +57,14 @@ session_that_received(void)
     return x;
 }
 
-START_TEST(the_leader_and_the_last_stamp_before_it_are_kept)
+START_TEST(the_leader_and_the_last_timestamp_before_it_are_kept)
 {
-    uint64_t stamp_ms = rig.now_ms;
+    uint64_t timestamp_ms = rig.now_ms;
     epoch(3);
     ck_assert_uint_eq(rig.a->epoch_leader, 3);
-    ck_assert_uint_eq(rig.a->epoch_floor_ms, stamp_ms);
-    ck_assert_uint_eq(rig.b->epoch_floor_ms, stamp_ms);
-    ck_assert_uint_gt(rig.a->stamp_ms, stamp_ms);
+    ck_assert_uint_eq(rig.a->epoch_floor_ms, timestamp_ms);
+    ck_assert_uint_eq(rig.b->epoch_floor_ms, timestamp_ms);
+    ck_assert_uint_gt(rig.a->timestamp_ms, timestamp_ms);
 }
 END_TEST
 
@@ -73,11 +73,12 @@ START_TEST(a_session_that_holds_a_message_is_saved_even_over_max_tasks)
     for (int i = 0; i < 4; i++)
         session_with(1);
     epoch(1);
-    ck_assert_uint_eq(q->line.count, 4);
+    ck_assert_uint_eq(q->session_order.count, 4);
     ck_assert_uint_eq(q->counts.saved_sessions, 4);
-    ck_assert_uint_eq(q->counts.held, 4);
-    struct session *x = CONTAINER_OF(tree_first(&q->line), struct session, in_line);
-    ck_assert_uint_eq(x->saved_ms, rig.a->stamp_ms);
+    ck_assert_uint_eq(q->counts.in_flight, 4);
+    struct session *x =
+        CONTAINER_OF(tree_first(&q->session_order), struct session, in_session_order);
+    ck_assert_uint_eq(x->saved_ms, rig.a->timestamp_ms);
 }
 END_TEST
 
@@ -96,9 +97,9 @@ START_TEST(the_leaders_messages_of_durability_0_stay_in_flight)
     for (int i = 0; i < 3; i++)
         session_with(0);
     epoch(1);
-    ck_assert_uint_eq(q->line.count, 3);
+    ck_assert_uint_eq(q->session_order.count, 3);
     ck_assert_uint_eq(q->counts.messages, 3);
-    ck_assert_uint_eq(q->counts.held, 3);
+    ck_assert_uint_eq(q->counts.in_flight, 3);
     ck_assert_uint_eq(q->waiting.count, 0);
 }
 END_TEST
@@ -114,10 +115,10 @@ START_TEST(the_timeout_of_a_saved_session_restarts)
     session_that_received();
     epoch(1);
     ck_assert_uint_gt(x->saved_ms, saved_ms);
-    ck_assert_uint_eq(x->saved_ms, rig.a->stamp_ms);
+    ck_assert_uint_eq(x->saved_ms, rig.a->timestamp_ms);
     ck_assert_uint_eq(q->counts.saved_sessions, 3);
     epoch(2);
-    ck_assert_uint_eq(x->saved_ms, rig.a->stamp_ms);
+    ck_assert_uint_eq(x->saved_ms, rig.a->timestamp_ms);
     ck_assert_uint_eq(q->counts.saved_sessions, 3);
 }
 END_TEST
@@ -172,13 +173,13 @@ START_TEST(what_was_passed_on_stays_for_the_next_epoch_when_it_is_ones_own)
     pass_on(session_with(1));
     const struct queue *other = state_queue(rig.b, q->number);
     ck_assert_uint_eq(other->counts.messages, 3);
-    ck_assert_uint_eq(other->counts.held, 2);
+    ck_assert_uint_eq(other->counts.in_flight, 2);
     ck_assert_uint_eq(state_digest(rig.a), state_digest(rig.b));
     if (is_heir[_i])
         state_inherit(rig.b);
     epoch(2);
     ck_assert_uint_eq(other->counts.messages, is_heir[_i] ? 3 : 1);
-    ck_assert_uint_eq(other->counts.held, is_heir[_i] ? 2 : 1);
+    ck_assert_uint_eq(other->counts.in_flight, is_heir[_i] ? 2 : 1);
     epoch(3); /* only a leader may have them now, and that is not this one */
     state_drop_volatile(rig.b);
 }
@@ -214,7 +215,7 @@ START_TEST(an_epoch_is_taken_back)
     ck_assert_uint_eq(q->counts.saved_sessions, 2);
     rig_rollback(&rig);
     ck_assert_uint_eq(q->counts.saved_sessions, 0);
-    ck_assert_uint_eq(q->line.count, 2);
+    ck_assert_uint_eq(q->session_order.count, 2);
     ck_assert_uint_eq(rig.a->epoch_leader, 0);
     ck_assert_uint_eq(state_digest(rig.a), state_digest(rig.b));
 }
@@ -226,7 +227,7 @@ suite_epoch(void)
     Suite *suite = suite_create("epoch");
     TCase *tc = tcase_create("epoch");
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, the_leader_and_the_last_stamp_before_it_are_kept);
+    tcase_add_test(tc, the_leader_and_the_last_timestamp_before_it_are_kept);
     tcase_add_test(tc, a_session_that_holds_a_message_is_saved_even_over_max_tasks);
     tcase_add_test(tc, a_session_that_holds_nothing_is_saved_too);
     tcase_add_test(tc, the_leaders_messages_of_durability_0_stay_in_flight);

@@ -16,26 +16,26 @@ raise_version(struct rig *rig, uint32_t version)
 }
 
 static void
-take_image(struct state *s, struct bytes *out)
+take_snapshot(struct state *s, struct bytes *out)
 {
-    struct image *image = image_begin(s);
-    struct blob *piece;
-    image_step(image, UINT32_MAX);
-    while ((piece = image_next(image)) != NULL) {
-        bytes_put_slice(out, blob_slice(piece));
-        blob_put(piece);
+    struct snapshot *snapshot = snapshot_begin(s);
+    struct blob *chunk;
+    snapshot_step(snapshot, UINT32_MAX);
+    while ((chunk = snapshot_next(snapshot)) != NULL) {
+        bytes_put_slice(out, blob_slice(chunk));
+        blob_put(chunk);
     }
-    image_end(image);
+    snapshot_end(snapshot);
 }
 
 static enum status
-load(const struct bytes *image, struct state **ret_state)
+load(const struct bytes *snapshot, struct state **ret_state)
 {
-    struct image_loader *l = image_loader_new();
-    enum status st = image_loader_feed(l, slice_of(image->data, image->size));
+    struct snapshot_loader *l = snapshot_loader_new();
+    enum status st = snapshot_loader_feed(l, slice_of(snapshot->data, snapshot->size));
     if (st == ST_VERSION)
-        ck_assert_ptr_nonnull(strstr(image_loader_needs(l), "newer version"));
-    return image_loader_finish(l, ret_state);
+        ck_assert_ptr_nonnull(strstr(snapshot_loader_needs(l), "newer version"));
+    return snapshot_loader_finish(l, ret_state);
 }
 
 START_TEST(the_version_never_decreases_and_is_rolled_back_with_its_entry)
@@ -66,23 +66,23 @@ END_TEST
 START_TEST(a_snapshot_is_loaded_only_if_its_version_is_supported)
 {
     struct rig rig;
-    struct bytes image = {0};
+    struct bytes snapshot = {0};
     struct state *loaded = NULL;
     rig_init(&rig, 3);
-    take_image(rig.a, &image);
-    uint8_t *version = image.data + IMAGE_MAGIC_BYTES;
+    take_snapshot(rig.a, &snapshot);
+    uint8_t *version = snapshot.data + SNAPSHOT_MAGIC_BYTES;
     ck_assert_uint_eq(get_u16(version), FORMAT_VERSION_CURRENT);
-    ck_assert_int_eq(load(&image, &loaded), ST_OK);
+    ck_assert_int_eq(load(&snapshot, &loaded), ST_OK);
     ck_assert_uint_eq(loaded->format_version, FORMAT_VERSION_CURRENT);
     state_free(loaded);
     put_u16(version, FORMAT_VERSION_CURRENT + 1);
-    ck_assert_int_eq(load(&image, &loaded), ST_VERSION);
+    ck_assert_int_eq(load(&snapshot, &loaded), ST_VERSION);
     put_u16(version, 0);
-    ck_assert_int_eq(load(&image, &loaded), ST_CORRUPT);
+    ck_assert_int_eq(load(&snapshot, &loaded), ST_CORRUPT);
     put_u16(version, 1);
-    memcpy(image.data, "HFIMAGE1", IMAGE_MAGIC_BYTES); /* the pre-release magic */
-    ck_assert_int_eq(load(&image, &loaded), ST_CORRUPT);
-    bytes_fini(&image);
+    memcpy(snapshot.data, "HFIMAGE1", SNAPSHOT_MAGIC_BYTES); /* the pre-release magic */
+    ck_assert_int_eq(load(&snapshot, &loaded), ST_CORRUPT);
+    bytes_fini(&snapshot);
     rig_fini(&rig);
 }
 END_TEST

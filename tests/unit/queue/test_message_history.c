@@ -45,7 +45,7 @@ START_TEST(what_is_published_delivered_and_acknowledged_has_none)
     struct session *x = rig_session(&rig, q, 5);
     struct message *m = rig_publish(&rig, q, 2, "x");
     rig_assign(&rig, m, x);
-    ck_assert_ptr_null(m->trail);
+    ck_assert_ptr_null(m->history);
 }
 END_TEST
 
@@ -57,21 +57,22 @@ START_TEST(events_are_noted_from_the_first_return_on)
     give_and_return(m);
     message_to_dlq(rig.a, m, DEAD_MOVED, begin_ms + 3000);
     message_release(rig.a, m, q->next_order, begin_ms + 4000);
-    static const uint8_t kinds[] = {TRAIL_ENDED, TRAIL_HELD, TRAIL_ENDED, TRAIL_MOVED,
-                                    TRAIL_REDRIVEN};
-    ck_assert_ptr_nonnull(m->trail);
-    ck_assert_uint_eq(m->trail->count, 5);
-    ck_assert_uint_eq(m->trail->dropped, 0);
+    static const uint8_t kinds[] = {MSG_HISTORY_ENDED, MSG_HISTORY_DELIVERED,
+                                    MSG_HISTORY_ENDED, MSG_HISTORY_MOVED,
+                                    MSG_HISTORY_REDRIVEN};
+    ck_assert_ptr_nonnull(m->history);
+    ck_assert_uint_eq(m->history->count, 5);
+    ck_assert_uint_eq(m->history->dropped, 0);
     for (int i = 0; i < 5; i++)
-        ck_assert_uint_eq(m->trail->events[i].kind, kinds[i]);
-    ck_assert_uint_eq(m->trail->events[0].session, 1);
-    ck_assert_uint_eq(m->trail->events[1].session, 2);
-    ck_assert_uint_eq(m->trail->events[3].session, 0);
-    ck_assert_uint_eq(m->trail->events[2].at_ms, begin_ms + 2000);
-    ck_assert_uint_eq(m->trail->events[4].at_ms, begin_ms + 4000);
+        ck_assert_uint_eq(m->history->events[i].kind, kinds[i]);
+    ck_assert_uint_eq(m->history->events[0].session, 1);
+    ck_assert_uint_eq(m->history->events[1].session, 2);
+    ck_assert_uint_eq(m->history->events[3].session, 0);
+    ck_assert_uint_eq(m->history->events[2].at_ms, begin_ms + 2000);
+    ck_assert_uint_eq(m->history->events[4].at_ms, begin_ms + 4000);
     ck_assert_uint_eq(m->deliveries, 0);
-    ck_assert_str_eq(trail_name(TRAIL_ENDED), "returned");
-    ck_assert_str_eq(trail_reason(TRAIL_ENDED), "session-end");
+    ck_assert_str_eq(msg_history_name(MSG_HISTORY_ENDED), "returned");
+    ck_assert_str_eq(msg_history_reason(MSG_HISTORY_ENDED), "session-end");
 }
 END_TEST
 
@@ -82,18 +83,18 @@ START_TEST(why_a_session_ended_is_told_apart)
     rig_assign(&rig, m, x);
     session_save(rig.a, x, rig.now_ms);
     session_end(rig.a, x,
-                &(struct returning){.now_ms = rig.now_ms, .order = q->next_order});
-    ck_assert_uint_eq(m->trail->events[0].kind, TRAIL_EXPIRED);
+                &(struct requeue){.now_ms = rig.now_ms, .order = q->next_order});
+    ck_assert_uint_eq(m->history->events[0].kind, MSG_HISTORY_EXPIRED);
     x = rig_session(&rig, q, 5);
     rig_assign(&rig, m, x);
     session_close(rig.a, x,
-                  &(struct returning){.now_ms = rig.now_ms, .order = q->next_order});
-    ck_assert_uint_eq(m->trail->events[2].kind, TRAIL_CLOSED);
+                  &(struct requeue){.now_ms = rig.now_ms, .order = q->next_order});
+    ck_assert_uint_eq(m->history->events[2].kind, MSG_HISTORY_CLOSED);
     x = rig_session(&rig, q, 5);
     rig_assign(&rig, m, x);
     message_to_dlq(rig.a, m, DEAD_NACK, rig.now_ms);
-    ck_assert_uint_eq(m->trail->events[4].kind, TRAIL_NACKED);
-    ck_assert_uint_eq(m->trail->events[4].session, x->number);
+    ck_assert_uint_eq(m->history->events[4].kind, MSG_HISTORY_NACKED);
+    ck_assert_uint_eq(m->history->events[4].session, x->number);
 }
 END_TEST
 
@@ -103,13 +104,13 @@ START_TEST(the_first_and_the_last_events_stay)
     uint64_t begin_ms = rig.now_ms;
     for (int i = 0; i < 20; i++)
         give_and_return(m); /* 39 events */
-    ck_assert_uint_eq(m->trail->count, TRAIL_MOST);
-    ck_assert_uint_eq(m->trail->dropped, 39 - TRAIL_MOST);
-    ck_assert_uint_eq(m->trail->events[0].at_ms, begin_ms + 1000);
-    ck_assert_uint_eq(m->trail->events[TRAIL_FIRST - 1].session, 3);
-    ck_assert_uint_eq(m->trail->events[TRAIL_FIRST].session, 15);
-    ck_assert_uint_eq(m->trail->events[TRAIL_MOST - 1].at_ms, begin_ms + 20000);
-    ck_assert_uint_eq(m->trail->events[TRAIL_MOST - 1].session, 20);
+    ck_assert_uint_eq(m->history->count, MSG_HISTORY_MAX);
+    ck_assert_uint_eq(m->history->dropped, 39 - MSG_HISTORY_MAX);
+    ck_assert_uint_eq(m->history->events[0].at_ms, begin_ms + 1000);
+    ck_assert_uint_eq(m->history->events[MSG_HISTORY_FIRST - 1].session, 3);
+    ck_assert_uint_eq(m->history->events[MSG_HISTORY_FIRST].session, 15);
+    ck_assert_uint_eq(m->history->events[MSG_HISTORY_MAX - 1].at_ms, begin_ms + 20000);
+    ck_assert_uint_eq(m->history->events[MSG_HISTORY_MAX - 1].session, 20);
 }
 END_TEST
 
@@ -130,7 +131,7 @@ START_TEST(a_rollback_takes_events_back_one_by_one)
     rig_rollback(&rig);
     ck_assert_uint_eq(state_digest(rig.a), before);
     rig_check(rig.a);
-    ck_assert((m->trail == NULL) == (_i == 0));
+    ck_assert((m->history == NULL) == (_i == 0));
     rig_begin(&rig);
 }
 END_TEST
@@ -140,30 +141,30 @@ START_TEST(a_message_of_durability_0_has_no_history)
     struct message *m = rig_publish(&rig, q, 0, "x");
     rig_assign(&rig, m, rig_session(&rig, q, 5));
     message_release(rig.a, m, q->next_order, rig.now_ms);
-    ck_assert_ptr_null(m->trail);
+    ck_assert_ptr_null(m->history);
 }
 END_TEST
 
-START_TEST(a_restored_trail_takes_the_room_of_its_events)
+START_TEST(a_restored_msg_history_takes_the_room_of_its_events)
 {
     struct bytes out = {0};
     struct message *m = rig_publish(&rig, q, 1, "x");
     struct message back = {.fields = {.durability = 1}};
     rig_assign(&rig, m, rig_session(&rig, q, 5));
     message_release(rig.a, m, q->next_order, rig.now_ms);
-    ck_assert_ptr_nonnull(m->trail);
-    trail_encode(&out, m->trail);
+    ck_assert_ptr_nonnull(m->history);
+    msg_history_encode(&out, m->history);
     struct reader r = reader_of(slice_of(out.data, out.size));
-    ck_assert_int_eq(trail_decode(&r, &back), ST_OK);
-    ck_assert_uint_eq(back.trail->count, m->trail->count);
-    ck_assert_uint_eq(back.trail->capacity, m->trail->capacity);
-    mem_free(back.trail);
+    ck_assert_int_eq(msg_history_decode(&r, &back), ST_OK);
+    ck_assert_uint_eq(back.history->count, m->history->count);
+    ck_assert_uint_eq(back.history->capacity, m->history->capacity);
+    mem_free(back.history);
     bytes_fini(&out);
 }
 END_TEST
 
 Suite *
-suite_trail(void)
+suite_msg_history(void)
 {
     Suite *suite = suite_create("trail");
     TCase *tc = tcase_create("trail");
@@ -174,7 +175,7 @@ suite_trail(void)
     tcase_add_test(tc, the_first_and_the_last_events_stay);
     tcase_add_loop_test(tc, a_rollback_takes_events_back_one_by_one, 0, 20);
     tcase_add_test(tc, a_message_of_durability_0_has_no_history);
-    tcase_add_test(tc, a_restored_trail_takes_the_room_of_its_events);
+    tcase_add_test(tc, a_restored_msg_history_takes_the_room_of_its_events);
     suite_add_tcase(suite, tc);
     return suite;
 }

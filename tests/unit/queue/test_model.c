@@ -13,10 +13,10 @@
 
 struct model_message {
     struct uuid id;
-    enum place place;
+    enum message_state place;
     uint64_t ready_ms;
     uint64_t order;
-    uint64_t holder;
+    uint64_t consumer;
     uint64_t held_at; /* when it was given, in steps */
     uint32_t deliveries;
     size_t size_bytes;
@@ -50,14 +50,14 @@ by_held(const void *a, const void *b)
 
 static size_t
 select_messages(const struct model *model,
-                enum place place,
-                uint64_t holder,
+                enum message_state place,
+                uint64_t consumer,
                 struct model_message *out)
 {
     size_t count = 0;
     for (size_t i = 0; i < model->message_count; i++) {
         const struct model_message *m = &model->messages[i];
-        if (m->place == place && m->holder == holder)
+        if (m->place == place && m->consumer == consumer)
             out[count++] = *m;
     }
     return count;
@@ -69,12 +69,12 @@ compare_session(const struct model *model, const struct queue *q, uint64_t numbe
     static struct model_message expected[MESSAGES_MAX];
     const struct session *x = queue_session_by_number(q, number);
     ck_assert_ptr_nonnull(x);
-    size_t count = select_messages(model, PLACE_HELD, number, expected);
+    size_t count = select_messages(model, MESSAGE_UNACKED, number, expected);
     qsort(expected, count, sizeof expected[0], by_held);
-    ck_assert_uint_eq(x->held_count, count);
+    ck_assert_uint_eq(x->unacked_count, count);
     size_t i = 0;
-    LIST_FOREACH (node, &x->held) {
-        const struct message *m = CONTAINER_OF(node, struct message, in_held);
+    LIST_FOREACH (node, &x->unacked) {
+        const struct message *m = CONTAINER_OF(node, struct message, in_unacked);
         ck_assert_int_eq(uuid_compare(&m->id, &expected[i].id), 0);
         ck_assert_uint_eq(m->deliveries, expected[i].deliveries);
         i++;
@@ -85,7 +85,7 @@ static void
 compare(const struct model *model, const struct state *s, const struct queue *q)
 {
     static struct model_message expected[MESSAGES_MAX];
-    size_t count = select_messages(model, PLACE_WAITING, 0, expected);
+    size_t count = select_messages(model, MESSAGE_WAITING, 0, expected);
     qsort(expected, count, sizeof expected[0], by_waiting);
     ck_assert_uint_eq(q->waiting.count, count);
     size_t i = 0;
@@ -95,13 +95,14 @@ compare(const struct model *model, const struct state *s, const struct queue *q)
         ck_assert_uint_eq(m->ready_ms, expected[i].ready_ms);
         i++;
     }
-    ck_assert_uint_eq(q->line.count, model->session_count);
+    ck_assert_uint_eq(q->session_order.count, model->session_count);
     for (i = 0; i < model->session_count; i++)
         compare_session(model, q, model->sessions[i]);
-    ck_assert_uint_eq(q->counts.dead, select_messages(model, PLACE_DEAD, 0, expected));
+    ck_assert_uint_eq(q->counts.dead,
+                      select_messages(model, MESSAGE_DEAD, 0, expected));
     uint64_t memory_bytes = 0;
     for (i = 0; i < model->message_count; i++)
-        if (model->messages[i].place != PLACE_NONE)
+        if (model->messages[i].place != MESSAGE_NONE)
             memory_bytes += model->messages[i].size_bytes + 256;
     ck_assert_uint_eq(q->counts.memory_bytes, memory_bytes);
     rig_check(s);
@@ -109,7 +110,7 @@ compare(const struct model *model, const struct state *s, const struct queue *q)
 
 /* Any message in a place; NULL when the few tries find none. */
 static struct model_message *
-pick(struct rig *rig, struct model *model, enum place place)
+pick(struct rig *rig, struct model *model, enum message_state place)
 {
     for (int tries = 0; tries < 20 && model->message_count > 0; tries++) {
         struct model_message *m =
@@ -129,7 +130,7 @@ step_publish(struct rig *rig, struct model *model, struct queue *q)
     const struct message *m = rig_publish(rig, q, durability, "some body");
     model->messages[model->message_count++] = (struct model_message){
         .id = m->id,
-        .place = PLACE_WAITING,
+        .place = MESSAGE_WAITING,
         .ready_ms = rig->now_ms + 1000ull * m->fields.delay_secs,
         .order = m->order,
         .size_bytes = 9u + m->fields.key_size + m->fields.attributes_size,
@@ -139,13 +140,13 @@ step_publish(struct rig *rig, struct model *model, struct queue *q)
 static void
 step_assign(struct rig *rig, struct model *model, struct queue *q)
 {
-    struct model_message *m = pick(rig, model, PLACE_WAITING);
+    struct model_message *m = pick(rig, model, MESSAGE_WAITING);
     if (m == NULL || model->session_count == 0)
         return;
     uint64_t number = model->sessions[rig_random(rig, model->session_count)];
     rig_assign(rig, queue_message(q, &m->id), queue_session_by_number(q, number));
-    m->place = PLACE_HELD;
-    m->holder = number;
+    m->place = MESSAGE_UNACKED;
+    m->consumer = number;
     m->held_at = model->step;
     m->deliveries++;
 }
@@ -153,26 +154,27 @@ step_assign(struct rig *rig, struct model *model, struct queue *q)
 static void
 step_leave(struct rig *rig, struct model *model, struct queue *q)
 {
-    struct model_message *m = pick(rig, model, (enum place)(1 + rig_random(rig, 3)));
+    struct model_message *m =
+        pick(rig, model, (enum message_state)(1 + rig_random(rig, 3)));
     if (m == NULL)
         return;
     struct message *real = queue_message(q, &m->id);
     uint64_t choice = rig_random(rig, 3);
-    if (choice == 0 && m->place != PLACE_DEAD && real->fields.durability > 0) {
+    if (choice == 0 && m->place != MESSAGE_DEAD && real->fields.durability > 0) {
         message_to_dlq(rig->a, real, DEAD_NACK, rig->now_ms);
-        m->place = PLACE_DEAD;
-    } else if (choice == 1 && m->place != PLACE_WAITING) {
-        if (m->place == PLACE_DEAD)
+        m->place = MESSAGE_DEAD;
+    } else if (choice == 1 && m->place != MESSAGE_WAITING) {
+        if (m->place == MESSAGE_DEAD)
             m->deliveries = 0;
         m->order = q->next_order;
         m->ready_ms = rig->now_ms;
         message_release(rig->a, real, m->order, rig->now_ms);
-        m->place = PLACE_WAITING;
+        m->place = MESSAGE_WAITING;
     } else {
         message_remove(rig->a, real);
-        m->place = PLACE_NONE;
+        m->place = MESSAGE_NONE;
     }
-    m->holder = 0;
+    m->consumer = 0;
 }
 
 /* The end of a session: durable ones first, as on every node. */
@@ -183,7 +185,7 @@ step_end(struct rig *rig, struct model *model, struct queue *q)
     size_t at = rig_random(rig, model->session_count);
     uint64_t number = model->sessions[at];
     uint64_t order = q->next_order;
-    size_t count = select_messages(model, PLACE_HELD, number, held);
+    size_t count = select_messages(model, MESSAGE_UNACKED, number, held);
     qsort(held, count, sizeof held[0], by_held);
     for (int round = 0; round < 2; round++)
         for (size_t i = 0; i < count; i++) {
@@ -193,12 +195,12 @@ step_end(struct rig *rig, struct model *model, struct queue *q)
                 if (uuid_compare(&model->messages[j].id, &held[i].id) == 0) {
                     model->messages[j].order = order++;
                     model->messages[j].ready_ms = rig->now_ms;
-                    model->messages[j].place = PLACE_WAITING;
-                    model->messages[j].holder = 0;
+                    model->messages[j].place = MESSAGE_WAITING;
+                    model->messages[j].consumer = 0;
                 }
         }
     session_end(rig->a, queue_session_by_number(q, number),
-                &(struct returning){.now_ms = rig->now_ms, .order = q->next_order});
+                &(struct requeue){.now_ms = rig->now_ms, .order = q->next_order});
     model->sessions[at] = model->sessions[--model->session_count];
 }
 
@@ -208,7 +210,7 @@ START_TEST(the_state_agrees_with_a_naive_model)
     struct rig rig;
     memset(&model, 0, sizeof model);
     rig_init(&rig, (uint64_t)_i + 500);
-    rig.a->journal = NULL; /* as on a follower: gone is freed */
+    rig.a->undo_log = NULL; /* as on a follower: gone is freed */
     rig_begin(&rig);
     struct queue *q = rig_queue(&rig, "q", 10);
     /* The rig picks a random key mode, but the model has the order of a plain queue. */

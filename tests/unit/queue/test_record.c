@@ -74,7 +74,7 @@ START_TEST(every_type_comes_back_as_it_was)
     encode_sample(&out, type);
     ck_assert_uint_eq(entry_count(&out), 1);
     ck_assert_int_eq(entry_open(&reader, slice_of_bytes(&out)), ST_OK);
-    ck_assert_uint_eq(reader.stamp_ms, 1796000000123u);
+    ck_assert_uint_eq(reader.timestamp_ms, 1796000000123u);
     ck_assert(!reader.is_sync);
     ck_assert_int_eq(entry_next(&reader, &record), ST_OK);
     ck_assert_int_eq((int)record.type, (int)type);
@@ -109,7 +109,7 @@ START_TEST(the_fields_of_a_publish_come_back)
     ck_assert_uint_eq(p->fields.durability, 2);
     ck_assert(slice_equal(p->key, slice_from_text("k-1")));
     ck_assert(slice_equal(p->body, slice_from_text("Hello")));
-    ck_assert(record_publish_is_whole(p));
+    ck_assert(record_publish_is_intact(p));
     bytes_fini(&out);
 }
 END_TEST
@@ -172,7 +172,7 @@ START_TEST(a_flip_in_the_head_of_a_publish_is_found_and_one_in_its_body_named)
 {
     struct bytes out = {0};
     encode_sample(&out, RECORD_PUBLISH);
-    size_t fields = RECORD_HEADER_BYTES + 5;
+    size_t fields = ENTRY_HEADER_BYTES + 5;
     for (size_t at = fields; at < out.size; at++) {
         struct entry_reader reader;
         struct record record;
@@ -183,7 +183,7 @@ START_TEST(a_flip_in_the_head_of_a_publish_is_found_and_one_in_its_body_named)
             ck_assert_int_eq(status, ST_CORRUPT);
         } else {
             ck_assert_int_eq(status, ST_OK);
-            ck_assert(!record_publish_is_whole(&record.publish));
+            ck_assert(!record_publish_is_intact(&record.publish));
         }
         out.data[at] ^= 0x04;
     }
@@ -211,9 +211,9 @@ START_TEST(unknown_versions_and_types_are_refused_as_such)
     out.data[1] = RECORD_VERSION + 1;
     ck_assert_int_eq(read_all(slice_of_bytes(&out), &count), ST_VERSION);
     out.data[1] = RECORD_VERSION;
-    out.data[RECORD_HEADER_BYTES] = RECORD_TYPE_COUNT;
+    out.data[ENTRY_HEADER_BYTES] = RECORD_TYPE_COUNT;
     ck_assert_int_eq(read_all(slice_of_bytes(&out), &count), ST_VERSION);
-    out.data[RECORD_HEADER_BYTES] = RECORD_ACK;
+    out.data[ENTRY_HEADER_BYTES] = RECORD_ACK;
     out.data[0] = 2;
     ck_assert_int_eq(read_all(slice_of_bytes(&out), &count), ST_CORRUPT);
     bytes_fini(&out);
@@ -227,7 +227,7 @@ read_publish_with(size_t offset, uint8_t value)
     struct bytes out = {0};
     uint32_t count;
     encode_sample(&out, RECORD_PUBLISH);
-    uint8_t *fields = out.data + RECORD_HEADER_BYTES + 5;
+    uint8_t *fields = out.data + ENTRY_HEADER_BYTES + 5;
     fields[offset] = value;
     put_u32(fields + 52, crc32c(crc32c(0, fields, 52), fields + 56, 3));
     enum status status = read_all(slice_of_bytes(&out), &count);
@@ -250,11 +250,11 @@ START_TEST(a_field_of_a_newer_program_is_refused_as_such)
         record.publish.fields.key_size = (uint8_t)sizes[i];
         entry_begin(&out, 5);
         entry_add(&out, &record);
-        uint8_t *head = out.data + RECORD_HEADER_BYTES + 5;
-        head[42] = 0; /* size of the key */
-        head[43] = 1; /* later fields */
+        uint8_t *header = out.data + ENTRY_HEADER_BYTES + 5;
+        header[42] = 0; /* size of the key */
+        header[43] = 1; /* later fields */
         ck_assert_int_eq(read_all(slice_of_bytes(&out), &count), ST_CORRUPT);
-        put_u32(head + 52, crc32c(crc32c(0, head, 52), head + 56, sizes[i]));
+        put_u32(header + 52, crc32c(crc32c(0, header, 52), header + 56, sizes[i]));
         ck_assert_int_eq(read_all(slice_of_bytes(&out), &count), ST_VERSION);
         bytes_fini(&out);
     }
@@ -286,7 +286,7 @@ START_TEST(the_highest_queue_number_is_refused_for_a_new_queue)
         uint32_t count;
         entry_begin(&out, 5);
         entry_add(&out, &record);
-        put_u32(out.data + RECORD_HEADER_BYTES + RECORD_HEAD_BYTES, number);
+        put_u32(out.data + ENTRY_HEADER_BYTES + RECORD_HEADER_BYTES, number);
         ck_assert_int_eq(read_all(slice_of_bytes(&out), &count), wanted);
         bytes_fini(&out);
     }

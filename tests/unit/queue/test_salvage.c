@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define STAMP 1800000000000u
+#define TIMESTAMP 1800000000000u
 
 static struct bytes entry;
 static uint32_t crc;
@@ -29,7 +29,7 @@ apply_one(struct record record)
 {
     struct bytes bytes = {0};
     record.queue = q->number;
-    entry_begin(&bytes, state->stamp_ms);
+    entry_begin(&bytes, state->timestamp_ms);
     entry_add(&bytes, &record);
     apply(&bytes);
 }
@@ -44,7 +44,7 @@ put_publish(struct bytes *out, int i, const char *body)
         .order = q->next_order + (uint64_t)i,
         .fields = message_fields_default(),
     };
-    r.publish.fields.received_ms = STAMP;
+    r.publish.fields.received_ms = TIMESTAMP;
     r.publish.fields.durability = 2;
     record_publish_set_body(&r.publish, slice_from_text(i == 0 ? "key" : ""),
                             slice_from_text(body));
@@ -61,12 +61,12 @@ setup(void)
     struct record open = rig_sample(RECORD_SESSION_OPEN);
     state = state_new();
     create.queue = 1;
-    entry_begin(&bytes, STAMP);
+    entry_begin(&bytes, TIMESTAMP);
     entry_add(&bytes, &create);
     apply(&bytes);
     q = CONTAINER_OF(list_first(&state->queues), struct queue, in_state);
     open.queue = q->number;
-    entry_begin(&entry, STAMP);
+    entry_begin(&entry, TIMESTAMP);
     entry_add(&entry, &noop);
     put_publish(&entry, 0, "the first body");
     entry_add(&entry, &open);
@@ -113,19 +113,19 @@ body_of(size_t at)
 START_TEST(one_flipped_bit_is_salvaged_exactly_when_it_is_in_a_body)
 {
     int salvaged = 0;
-    struct bytes whole = {0};
-    bytes_put(&whole, entry.data, entry.size);
+    struct bytes complete = {0};
+    bytes_put(&complete, entry.data, entry.size);
     ck_assert(!is_salvaged()); /* nothing is damaged */
     for (size_t at = 0; at < entry.size; at++)
         for (int bit = 0; bit < 8; bit++) {
             bool is_body = body_of(at) != 0;
             entry.data[at] ^= (uint8_t)(1 << bit);
             ck_assert_msg(is_salvaged() == is_body, "byte %zu bit %d", at, bit);
-            memcpy(entry.data, whole.data, whole.size);
+            memcpy(entry.data, complete.data, complete.size);
             salvaged += is_body;
         }
     ck_assert_int_eq(salvaged, 8 * (14 + 43));
-    bytes_fini(&whole);
+    bytes_fini(&complete);
 }
 END_TEST
 
@@ -163,10 +163,10 @@ START_TEST(a_damaged_message_goes_on_as_the_log_says)
 {
     struct message *m = damaged();
     uint64_t session = rig_sample(RECORD_SESSION_OPEN).session.session;
-    ck_assert_int_eq(m->place, PLACE_WAITING);
+    ck_assert_int_eq(m->state, MESSAGE_WAITING);
     apply_one((struct record){.type = RECORD_ASSIGN,
                               .message = {.id = ids[0], .session = session}});
-    ck_assert_int_eq(m->place, PLACE_HELD);
+    ck_assert_int_eq(m->state, MESSAGE_UNACKED);
     apply_one((struct record){.type = RECORD_ACK, .message = {.id = ids[0]}});
     ck_assert_ptr_null(queue_message(q, &ids[0]));
     rig_check(state);
@@ -177,7 +177,7 @@ START_TEST(however_it_dies_it_is_dead_as_damaged_with_its_bytes)
 {
     struct message *m = damaged();
     apply_one((struct record){.type = RECORD_MOVE_TO_DLQ, .message = {.id = ids[0]}});
-    ck_assert_int_eq(m->place, PLACE_DEAD);
+    ck_assert_int_eq(m->state, MESSAGE_DEAD);
     ck_assert_int_eq(m->dead_reason, DEAD_DAMAGED);
     ck_assert(slice_equal(message_body(m), slice_from_text("The first body")));
     ck_assert(slice_equal(message_key(m), slice_from_text("key")));
@@ -185,32 +185,32 @@ START_TEST(however_it_dies_it_is_dead_as_damaged_with_its_bytes)
 END_TEST
 
 static struct state *
-through_an_image(void)
+through_an_snapshot(void)
 {
-    struct image *image = image_begin(state);
-    struct image_loader *l = image_loader_new();
+    struct snapshot *snapshot = snapshot_begin(state);
+    struct snapshot_loader *l = snapshot_loader_new();
     struct state *loaded = NULL;
-    struct blob *piece;
-    image_step(image, UINT32_MAX);
-    while ((piece = image_next(image)) != NULL) {
-        ck_assert_int_eq(image_loader_feed(l, blob_slice(piece)), ST_OK);
-        blob_put(piece);
+    struct blob *chunk;
+    snapshot_step(snapshot, UINT32_MAX);
+    while ((chunk = snapshot_next(snapshot)) != NULL) {
+        ck_assert_int_eq(snapshot_loader_feed(l, blob_slice(chunk)), ST_OK);
+        blob_put(chunk);
     }
-    image_end(image);
-    ck_assert_int_eq(image_loader_finish(l, &loaded), ST_OK);
+    snapshot_end(snapshot);
+    ck_assert_int_eq(snapshot_loader_finish(l, &loaded), ST_OK);
     return loaded;
 }
 
-START_TEST(an_image_has_damaged_messages_dead_and_alive)
+START_TEST(an_snapshot_has_damaged_messages_dead_and_alive)
 {
     for (int round = 0; round < 2; round++) {
         struct message *m = round == 0 ? damaged() : queue_message(q, &ids[0]);
-        struct state *loaded = through_an_image();
+        struct state *loaded = through_an_snapshot();
         struct queue *copy = state_queue(loaded, q->number);
         struct message *other = queue_message(copy, &ids[0]);
         ck_assert_uint_eq(state_digest(loaded), state_digest(state));
         ck_assert(loaded->has_damaged && other->is_damaged);
-        ck_assert_int_eq(other->place, m->place);
+        ck_assert_int_eq(other->state, m->state);
         ck_assert_int_eq(other->dead_reason, round == 0 ? 0 : DEAD_DAMAGED);
         ck_assert(slice_equal(message_body(other), message_body(m)));
         ck_assert(!queue_message(copy, &ids[1])->is_damaged);
@@ -234,7 +234,7 @@ suite_salvage(void)
         t, bodies_may_be_damaged_in_any_way_but_with_anything_else_it_is_refused);
     tcase_add_test(t, a_damaged_message_goes_on_as_the_log_says);
     tcase_add_test(t, however_it_dies_it_is_dead_as_damaged_with_its_bytes);
-    tcase_add_test(t, an_image_has_damaged_messages_dead_and_alive);
+    tcase_add_test(t, an_snapshot_has_damaged_messages_dead_and_alive);
     suite_add_tcase(s, t);
     return s;
 }

@@ -8,9 +8,9 @@ START_TEST(every_setting_is_found_by_its_name_and_has_a_range)
     for (unsigned id = 0; id < SETTING_COUNT; id++) {
         const struct setting_info *info = setting_info((enum setting_id)id);
         ck_assert_int_eq((int)setting_find(slice_from_text(info->name)), (int)id);
-        ck_assert(info->least <= info->most);
+        ck_assert(info->min <= info->max);
         ck_assert(info->standard == 0 ||
-                  (info->standard >= info->least && info->standard <= info->most));
+                  (info->standard >= info->min && info->standard <= info->max));
         ck_assert(info->is_writable == (id < SETTING_MAX_TASKS));
     }
     ck_assert_int_eq((int)setting_find(slice_from_text("max-ws-msg-le")),
@@ -51,8 +51,8 @@ START_TEST(memory_sets_bounds_and_they_are_clamped)
     ck_assert_uint_eq(v[SETTING_MAX_TASKS], 100000);
     ck_assert_uint_eq(v[SETTING_MAX_MESSAGES], 1000000);
     for (unsigned id = 0; id < SETTING_COUNT; id++) {
-        ck_assert(v[id] >= setting_info((enum setting_id)id)->least);
-        ck_assert(v[id] <= setting_info((enum setting_id)id)->most);
+        ck_assert(v[id] >= setting_info((enum setting_id)id)->min);
+        ck_assert(v[id] <= setting_info((enum setting_id)id)->max);
     }
 }
 END_TEST
@@ -104,7 +104,7 @@ START_TEST(a_value_is_a_word_or_a_number_in_its_range)
         {SETTING_KEY_MODE, "ordered", ST_OK, KEY_MODE_ORDERED},
         {SETTING_KEY_MODE, "1", ST_RANGE, 0},
         {SETTING_KEY_MODE, "", ST_RANGE, 0},
-        {SETTING_ON_REJECT, "discard", ST_OK, FATE_DISCARDED},
+        {SETTING_ON_REJECT, "discard", ST_OK, POLICY_DISCARD},
         {SETTING_ON_REJECT, "", ST_RANGE, 0},
         {SETTING_LOG_LEVEL, "debug", ST_OK, 3},
         {SETTING_MAX_DELIVERIES, "0", ST_OK, 0},
@@ -121,9 +121,9 @@ START_TEST(a_value_is_a_word_or_a_number_in_its_range)
     }
     for (int id = 0; id < SETTING_COUNT; id++) { /* each word means its value */
         const struct setting_info *info = setting_info((enum setting_id)id);
-        for (uint64_t i = info->least; i <= info->most && i < 9; i++) {
+        for (uint64_t i = info->min; i <= info->max && i < 9; i++) {
             uint64_t value = 99;
-            struct slice word = setting_word((enum setting_id)id, i);
+            struct slice word = setting_value_name((enum setting_id)id, i);
             if (word.size > 0)
                 ck_assert_int_eq(setting_parse((enum setting_id)id, word, &value),
                                  ST_OK);

@@ -10,26 +10,26 @@
 
 /* Feeds bytes in pieces of a size. */
 static enum status
-load(struct slice bytes, size_t piece_size, struct state **ret_state)
+load(struct slice bytes, size_t chunk_size, struct state **ret_state)
 {
-    struct image_loader *l = image_loader_new();
-    image_loader_expect(l, bytes.size);
+    struct snapshot_loader *l = snapshot_loader_new();
+    snapshot_loader_expect(l, bytes.size);
     while (bytes.size > 0) {
-        size_t part = bytes.size < piece_size ? bytes.size : piece_size;
-        if (image_loader_feed(l, slice_of(bytes.data, part)) != ST_OK)
+        size_t lq = bytes.size < chunk_size ? bytes.size : chunk_size;
+        if (snapshot_loader_feed(l, slice_of(bytes.data, lq)) != ST_OK)
             break;
-        bytes = slice_of(bytes.data + part, bytes.size - part);
+        bytes = slice_of(bytes.data + lq, bytes.size - lq);
     }
-    return image_loader_finish(l, ret_state);
+    return snapshot_loader_finish(l, ret_state);
 }
 
 static void
-drain(struct image *image, struct bytes *out)
+drain(struct snapshot *snapshot, struct bytes *out)
 {
-    struct blob *piece;
-    while ((piece = image_next(image)) != NULL) {
-        bytes_put_slice(out, blob_slice(piece));
-        blob_put(piece);
+    struct blob *chunk;
+    while ((chunk = snapshot_next(snapshot)) != NULL) {
+        bytes_put_slice(out, blob_slice(chunk));
+        blob_put(chunk);
     }
 }
 
@@ -58,7 +58,7 @@ loose_turn(struct rig *rig)
         rig_end(rig);
 }
 
-START_TEST(an_image_is_the_state_at_its_beginning)
+START_TEST(an_snapshot_is_the_state_at_its_beginning)
 {
     struct rig rig;
     struct bytes out = {0};
@@ -70,14 +70,14 @@ START_TEST(an_image_is_the_state_at_its_beginning)
         bytes_clear(&out);
         uint64_t digest = state_digest(rig.a);
         uint64_t applied = rig.a->applied;
-        struct image *image = image_begin(rig.a);
-        ck_assert_uint_eq(image_index(image), applied);
-        while (!image_is_done(image)) {
+        struct snapshot *snapshot = snapshot_begin(rig.a);
+        ck_assert_uint_eq(snapshot_index(snapshot), applied);
+        while (!snapshot_is_done(snapshot)) {
             loose_turn(&rig);
-            image_step(image, (uint32_t)rig_random(&rig, 20));
-            drain(image, &out);
+            snapshot_step(snapshot, (uint32_t)rig_random(&rig, 20));
+            drain(snapshot, &out);
         }
-        image_end(image);
+        snapshot_end(snapshot);
         ck_assert_int_eq(
             load(slice_of(out.data, out.size), 1 + rig_random(&rig, 5000), &loaded),
             ST_OK);
@@ -93,7 +93,7 @@ START_TEST(an_image_is_the_state_at_its_beginning)
 }
 END_TEST
 
-START_TEST(a_follower_goes_on_from_an_image)
+START_TEST(a_follower_goes_on_from_an_snapshot)
 {
     struct rig rig;
     struct bytes out = {0};
@@ -101,12 +101,12 @@ START_TEST(a_follower_goes_on_from_an_image)
     for (int round = 0; round < 6; round++) {
         for (int i = 0; i < 60; i++)
             turn(&rig);
-        struct image *image = image_begin(rig.a);
-        image_step(image, UINT32_MAX);
+        struct snapshot *snapshot = snapshot_begin(rig.a);
+        snapshot_step(snapshot, UINT32_MAX);
         bytes_clear(&out);
-        drain(image, &out);
-        ck_assert(image_is_done(image));
-        image_end(image);
+        drain(snapshot, &out);
+        ck_assert(snapshot_is_done(snapshot));
+        snapshot_end(snapshot);
         state_free(rig.b);
         rig.b = NULL;
         ck_assert_int_eq(load(slice_of(out.data, out.size), SIZE_MAX, &rig.b), ST_OK);
@@ -120,25 +120,25 @@ START_TEST(a_follower_goes_on_from_an_image)
 }
 END_TEST
 
-START_TEST(an_image_can_be_ended_at_any_time)
+START_TEST(an_snapshot_can_be_ended_at_any_time)
 {
     struct rig rig;
     rig_init(&rig, 5);
     for (int i = 0; i < 50; i++)
         turn(&rig);
     for (uint32_t steps = 0; steps < 30; steps++) {
-        struct image *image = image_begin(rig.a);
-        image_step(image, steps);
+        struct snapshot *snapshot = snapshot_begin(rig.a);
+        snapshot_step(snapshot, steps);
         turn(&rig);
-        image_end(image);
-        ck_assert_ptr_null(rig.a->image);
+        snapshot_end(snapshot);
+        ck_assert_ptr_null(rig.a->snapshot);
     }
     rig_check(rig.a);
     rig_fini(&rig);
 }
 END_TEST
 
-START_TEST(a_queue_deleted_under_an_image_is_in_it)
+START_TEST(a_queue_deleted_under_an_snapshot_is_in_it)
 {
     struct rig rig;
     struct bytes out = {0};
@@ -151,16 +151,16 @@ START_TEST(a_queue_deleted_under_an_image_is_in_it)
     rig_end(&rig);
     rig_commit(&rig, 1);
     uint64_t digest = state_digest(rig.a);
-    struct image *image = image_begin(rig.a);
-    image_step(image, 3);
+    struct snapshot *snapshot = snapshot_begin(rig.a);
+    snapshot_step(snapshot, 3);
     rig_begin(&rig);
     struct record record = {.type = RECORD_QUEUE_DELETE, .queue = q->number};
     rig_do(&rig, &record);
     rig_end(&rig);
     rig_commit(&rig, 1);
-    image_step(image, UINT32_MAX);
-    drain(image, &out);
-    image_end(image);
+    snapshot_step(snapshot, UINT32_MAX);
+    drain(snapshot, &out);
+    snapshot_end(snapshot);
     ck_assert_int_eq(load(slice_of(out.data, out.size), 7, &loaded), ST_OK);
     ck_assert_uint_eq(state_digest(loaded), digest);
     ck_assert_uint_eq(state_queue(loaded, 1)->counts.messages, 13);
@@ -170,7 +170,7 @@ START_TEST(a_queue_deleted_under_an_image_is_in_it)
 }
 END_TEST
 
-START_TEST(a_queue_that_a_rollback_brings_back_is_not_in_a_later_image)
+START_TEST(a_queue_that_a_rollback_brings_back_is_not_in_a_later_snapshot)
 {
     struct rig rig;
     struct bytes out = {0};
@@ -186,12 +186,12 @@ START_TEST(a_queue_that_a_rollback_brings_back_is_not_in_a_later_image)
     rig_do(&rig, &record);
     rig_end(&rig);
     uint64_t digest = state_digest(rig.a);
-    struct image *image = image_begin(rig.a);
+    struct snapshot *snapshot = snapshot_begin(rig.a);
     rig_rollback(&rig);
     message_remove(rig.a, m); /* must not come into the image */
-    image_step(image, 10);
-    drain(image, &out);
-    image_end(image);
+    snapshot_step(snapshot, 10);
+    drain(snapshot, &out);
+    snapshot_end(snapshot);
     ck_assert_int_eq(load(slice_of(out.data, out.size), 9, &loaded), ST_OK);
     ck_assert_uint_eq(state_digest(loaded), digest);
     ck_assert_uint_eq(loaded->queue_count, 0);
@@ -216,22 +216,22 @@ START_TEST(large_bodies_cross_pieces)
         rig_publish(&rig, q, 1, body);
     rig_end(&rig);
     rig_commit(&rig, 1);
-    struct image *image = image_begin(rig.a);
-    image_step(image, 2);
-    struct blob *piece = image_next(image);
-    ck_assert_ptr_nonnull(piece);
-    ck_assert_uint_eq(piece->size, LIMIT_SNAPSHOT_CHUNK);
-    bytes_put_slice(&out, blob_slice(piece));
-    blob_put(piece);
+    struct snapshot *snapshot = snapshot_begin(rig.a);
+    snapshot_step(snapshot, 2);
+    struct blob *chunk = snapshot_next(snapshot);
+    ck_assert_ptr_nonnull(chunk);
+    ck_assert_uint_eq(chunk->size, LIMIT_SNAPSHOT_CHUNK);
+    bytes_put_slice(&out, blob_slice(chunk));
+    blob_put(chunk);
     /* A step of few objects takes one such body, and not a hundred. */
-    image_step(image, 100);
-    ck_assert(!image_is_done(image));
-    for (int i = 0; i < 4 && !image_is_done(image); i++) {
-        image_step(image, 100);
-        drain(image, &out);
+    snapshot_step(snapshot, 100);
+    ck_assert(!snapshot_is_done(snapshot));
+    for (int i = 0; i < 4 && !snapshot_is_done(snapshot); i++) {
+        snapshot_step(snapshot, 100);
+        drain(snapshot, &out);
     }
-    ck_assert(image_is_done(image));
-    image_end(image);
+    ck_assert(snapshot_is_done(snapshot));
+    snapshot_end(snapshot);
     ck_assert_int_eq(load(slice_of(out.data, out.size), 100000, &loaded), ST_OK);
     ck_assert_uint_eq(state_digest(loaded), state_digest(rig.a));
     state_free(loaded);
@@ -241,17 +241,17 @@ START_TEST(large_bodies_cross_pieces)
 }
 END_TEST
 
-START_TEST(an_empty_state_has_an_image)
+START_TEST(an_empty_state_has_an_snapshot)
 {
     struct state *s = state_new();
     struct state *loaded = NULL;
     struct bytes out = {0};
-    struct image *image = image_begin(s);
-    ck_assert(!image_is_done(image));
-    image_step(image, 1);
-    drain(image, &out);
-    ck_assert(image_is_done(image));
-    image_end(image);
+    struct snapshot *snapshot = snapshot_begin(s);
+    ck_assert(!snapshot_is_done(snapshot));
+    snapshot_step(snapshot, 1);
+    drain(snapshot, &out);
+    ck_assert(snapshot_is_done(snapshot));
+    snapshot_end(snapshot);
     ck_assert_int_eq(load(slice_of(out.data, out.size), 1, &loaded), ST_OK);
     ck_assert_uint_eq(state_digest(loaded), state_digest(s));
     state_free(loaded);
@@ -272,26 +272,26 @@ START_TEST(thousands_of_messages_are_loaded_and_taken_apart_in_steps)
         rig_publish(&rig, q[i % 10 != 0], 1, "0123456789");
     rig_end(&rig);
     rig_commit(&rig, 1);
-    struct image *image = image_begin(rig.a);
-    image_step(image, UINT32_MAX);
-    drain(image, &out);
-    image_end(image);
+    struct snapshot *snapshot = snapshot_begin(rig.a);
+    snapshot_step(snapshot, UINT32_MAX);
+    drain(snapshot, &out);
+    snapshot_end(snapshot);
     const uint64_t hints[] = {out.size, 0, 1, out.size / 2, UINT64_MAX};
     for (size_t i = 0; i < sizeof hints / sizeof hints[0]; i++) {
         struct state *loaded = NULL;
-        struct image_loader *l = image_loader_new();
-        image_loader_expect(l, hints[i]);
+        struct snapshot_loader *l = snapshot_loader_new();
+        snapshot_loader_expect(l, hints[i]);
         for (size_t at = 0; at < out.size; at += 1000)
             ck_assert_int_eq(
-                image_loader_feed(l, slice_of(out.data + at, out.size - at < 1000
-                                                                 ? out.size - at
-                                                                 : 1000)),
+                snapshot_loader_feed(l, slice_of(out.data + at, out.size - at < 1000
+                                                                    ? out.size - at
+                                                                    : 1000)),
                 ST_OK);
-        ck_assert_int_eq(image_loader_finish(l, &loaded), ST_OK);
+        ck_assert_int_eq(snapshot_loader_finish(l, &loaded), ST_OK);
         ck_assert_uint_eq(state_digest(loaded), state_digest(rig.a));
         rig_check(loaded);
         int steps = 1;
-        while (!state_take_apart(loaded, 700)) {
+        while (!state_free_step(loaded, 700)) {
             rig_check(loaded);
             steps++;
         }
@@ -303,19 +303,19 @@ START_TEST(thousands_of_messages_are_loaded_and_taken_apart_in_steps)
 END_TEST
 
 Suite *
-suite_image(void)
+suite_snapshot(void)
 {
     Suite *suite = suite_create("image");
     TCase *tc = tcase_create("image");
     tcase_set_timeout(tc, 120);
-    tcase_add_loop_test(tc, an_image_is_the_state_at_its_beginning, 0, 20);
-    tcase_add_loop_test(tc, a_follower_goes_on_from_an_image, 0, 10);
-    tcase_add_test(tc, an_image_can_be_ended_at_any_time);
-    tcase_add_test(tc, a_queue_deleted_under_an_image_is_in_it);
-    tcase_add_test(tc, a_queue_that_a_rollback_brings_back_is_not_in_a_later_image);
+    tcase_add_loop_test(tc, an_snapshot_is_the_state_at_its_beginning, 0, 20);
+    tcase_add_loop_test(tc, a_follower_goes_on_from_an_snapshot, 0, 10);
+    tcase_add_test(tc, an_snapshot_can_be_ended_at_any_time);
+    tcase_add_test(tc, a_queue_deleted_under_an_snapshot_is_in_it);
+    tcase_add_test(tc, a_queue_that_a_rollback_brings_back_is_not_in_a_later_snapshot);
     tcase_add_test(tc, large_bodies_cross_pieces);
     tcase_add_test(tc, thousands_of_messages_are_loaded_and_taken_apart_in_steps);
-    tcase_add_test(tc, an_empty_state_has_an_image);
+    tcase_add_test(tc, an_empty_state_has_an_snapshot);
     suite_add_tcase(suite, tc);
     return suite;
 }

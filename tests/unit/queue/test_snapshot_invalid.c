@@ -9,7 +9,7 @@
 
 #include <stdlib.h>
 
-static struct bytes image_bytes;
+static struct bytes snapshot_bytes;
 
 /* A small image with something of every kind. */
 static void
@@ -30,30 +30,30 @@ setup(void)
     for (int i = 0; i < 3; i++)
         rig_assign(&rig, rig_publish(&rig, q, 1, "held"), x);
     message_to_dlq(rig.a, rig_publish(&rig, q, 1, "dead"), DEAD_MOVED, rig.now_ms);
-    struct image *image = image_begin(rig.a);
-    struct blob *piece;
-    image_step(image, UINT32_MAX);
-    while ((piece = image_next(image)) != NULL) {
-        bytes_put_slice(&image_bytes, blob_slice(piece));
-        blob_put(piece);
+    struct snapshot *snapshot = snapshot_begin(rig.a);
+    struct blob *chunk;
+    snapshot_step(snapshot, UINT32_MAX);
+    while ((chunk = snapshot_next(snapshot)) != NULL) {
+        bytes_put_slice(&snapshot_bytes, blob_slice(chunk));
+        blob_put(chunk);
     }
-    image_end(image);
+    snapshot_end(snapshot);
     rig_fini(&rig);
 }
 
 static void
 teardown(void)
 {
-    bytes_fini(&image_bytes);
+    bytes_fini(&snapshot_bytes);
 }
 
 static enum status
 load(struct slice bytes)
 {
     struct state *loaded = NULL;
-    struct image_loader *l = image_loader_new();
-    enum status fed = image_loader_feed(l, bytes);
-    enum status status = image_loader_finish(l, &loaded);
+    struct snapshot_loader *l = snapshot_loader_new();
+    enum status fed = snapshot_loader_feed(l, bytes);
+    enum status status = snapshot_loader_finish(l, &loaded);
     ck_assert(fed == ST_OK || fed == status);
     if (status == ST_OK) {
         rig_check(loaded);
@@ -64,18 +64,18 @@ load(struct slice bytes)
     return status;
 }
 
-START_TEST(the_whole_image_is_fine)
+START_TEST(the_whole_snapshot_is_fine)
 {
-    ck_assert_int_eq(load(slice_of(image_bytes.data, image_bytes.size)), ST_OK);
+    ck_assert_int_eq(load(slice_of(snapshot_bytes.data, snapshot_bytes.size)), ST_OK);
 }
 END_TEST
 
 START_TEST(every_truncation_is_corrupt)
 {
-    for (size_t size = 0; size < image_bytes.size; size++) {
+    for (size_t size = 0; size < snapshot_bytes.size; size++) {
         uint8_t *copy = malloc(size + 1);
         for (size_t i = 0; i < size; i++)
-            copy[i] = image_bytes.data[i];
+            copy[i] = snapshot_bytes.data[i];
         ck_assert_int_eq(load(slice_of(copy, size)), ST_CORRUPT);
         free(copy);
     }
@@ -84,8 +84,9 @@ END_TEST
 
 START_TEST(bytes_behind_the_trailer_are_corrupt)
 {
-    bytes_put_u8(&image_bytes, 0);
-    ck_assert_int_eq(load(slice_of(image_bytes.data, image_bytes.size)), ST_CORRUPT);
+    bytes_put_u8(&snapshot_bytes, 0);
+    ck_assert_int_eq(load(slice_of(snapshot_bytes.data, snapshot_bytes.size)),
+                     ST_CORRUPT);
 }
 END_TEST
 
@@ -96,27 +97,28 @@ may_load(size_t at)
 {
     if ((at >= 16 && at < 24) || at == 10 || at == 11) /* applied, behind */
         return true;
-    size_t frame = IMAGE_HEADER_BYTES;
-    while (frame + IMAGE_FRAME_HEAD_BYTES <= image_bytes.size) {
-        size_t fields = frame + IMAGE_FRAME_HEAD_BYTES;
-        size_t order = fields + 6u + image_bytes.data[fields + 5] + 8u;
-        if (image_bytes.data[frame] == IMAGE_QUEUE && at >= order && at < order + 8)
+    size_t frame = SNAPSHOT_HEADER_BYTES;
+    while (frame + SNAPSHOT_FRAME_HEADER_BYTES <= snapshot_bytes.size) {
+        size_t fields = frame + SNAPSHOT_FRAME_HEADER_BYTES;
+        size_t order = fields + 6u + snapshot_bytes.data[fields + 5] + 8u;
+        if (snapshot_bytes.data[frame] == SNAPSHOT_QUEUE && at >= order &&
+            at < order + 8)
             return true;
-        if (image_bytes.data[frame] == IMAGE_SESSION && at >= fields + 49 &&
+        if (snapshot_bytes.data[frame] == SNAPSHOT_SESSION && at >= fields + 49 &&
             at < fields + 57)
             return true; /* saved_ms of one that is not saved */
-        frame = fields + get_u32(image_bytes.data + frame + 1);
+        frame = fields + get_u32(snapshot_bytes.data + frame + 1);
     }
     return false;
 }
 
 START_TEST(every_flipped_bit_is_refused)
 {
-    for (size_t bit = 0; bit < image_bytes.size * 8; bit++) {
+    for (size_t bit = 0; bit < snapshot_bytes.size * 8; bit++) {
         bool excused = may_load(bit / 8);
-        image_bytes.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
-        enum status status = load(slice_of(image_bytes.data, image_bytes.size));
-        image_bytes.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
+        snapshot_bytes.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
+        enum status status = load(slice_of(snapshot_bytes.data, snapshot_bytes.size));
+        snapshot_bytes.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
         ck_assert_msg(status != ST_OK || excused, "bit %zu of byte %zu", bit % 8,
                       bit / 8);
         ck_assert(status == ST_OK || status == ST_CORRUPT || status == ST_VERSION);
@@ -126,19 +128,21 @@ END_TEST
 
 START_TEST(an_unknown_version_is_refused_as_such)
 {
-    image_bytes.data[IMAGE_MAGIC_BYTES] = FORMAT_VERSION_CURRENT + 1;
-    ck_assert_int_eq(load(slice_of(image_bytes.data, image_bytes.size)), ST_VERSION);
+    snapshot_bytes.data[SNAPSHOT_MAGIC_BYTES] = FORMAT_VERSION_CURRENT + 1;
+    ck_assert_int_eq(load(slice_of(snapshot_bytes.data, snapshot_bytes.size)),
+                     ST_VERSION);
 }
 END_TEST
 
 START_TEST(a_frame_that_comes_twice_is_refused)
 {
-    size_t frame = IMAGE_HEADER_BYTES;
-    while (frame < image_bytes.size) {
-        size_t size = IMAGE_FRAME_HEAD_BYTES + get_u32(image_bytes.data + frame + 1);
+    size_t frame = SNAPSHOT_HEADER_BYTES;
+    while (frame < snapshot_bytes.size) {
+        size_t size =
+            SNAPSHOT_FRAME_HEADER_BYTES + get_u32(snapshot_bytes.data + frame + 1);
         struct bytes twice = {0};
-        bytes_put(&twice, image_bytes.data, frame + size);
-        bytes_put(&twice, image_bytes.data + frame, image_bytes.size - frame);
+        bytes_put(&twice, snapshot_bytes.data, frame + size);
+        bytes_put(&twice, snapshot_bytes.data + frame, snapshot_bytes.size - frame);
         ck_assert_int_eq(load(slice_of(twice.data, twice.size)), ST_CORRUPT);
         bytes_fini(&twice);
         frame += size;
@@ -152,7 +156,7 @@ START_TEST(rubbish_never_crashes)
     rig_init(&rig, (uint64_t)_i);
     for (int i = 0; i < 2000; i++) {
         struct bytes copy = {0};
-        bytes_put(&copy, image_bytes.data, image_bytes.size);
+        bytes_put(&copy, snapshot_bytes.data, snapshot_bytes.size);
         for (uint64_t left = 1 + rig_random(&rig, 6); left > 0; left--) {
             size_t at = rig_random(&rig, copy.size);
             copy.data[at] = (uint8_t)rig_random(&rig, 256);
@@ -168,12 +172,12 @@ START_TEST(a_failed_allocation_is_reported)
 {
     for (uint64_t nth = 1;; nth++) {
         struct state *loaded = NULL;
-        struct image_loader *l = image_loader_new();
+        struct snapshot_loader *l = snapshot_loader_new();
         mem_fail_at(nth);
         enum status fed =
-            image_loader_feed(l, slice_of(image_bytes.data, image_bytes.size));
+            snapshot_loader_feed(l, slice_of(snapshot_bytes.data, snapshot_bytes.size));
         mem_fail_at(0);
-        enum status status = image_loader_finish(l, &loaded);
+        enum status status = snapshot_loader_finish(l, &loaded);
         ck_assert_int_eq(status, fed);
         if (status == ST_OK) {
             state_free(loaded);
@@ -186,13 +190,13 @@ START_TEST(a_failed_allocation_is_reported)
 END_TEST
 
 Suite *
-suite_image_bad(void)
+suite_snapshot_bad(void)
 {
     Suite *suite = suite_create("image_bad");
     TCase *tc = tcase_create("image_bad");
     tcase_set_timeout(tc, 240);
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, the_whole_image_is_fine);
+    tcase_add_test(tc, the_whole_snapshot_is_fine);
     tcase_add_test(tc, every_truncation_is_corrupt);
     tcase_add_test(tc, bytes_behind_the_trailer_are_corrupt);
     tcase_add_test(tc, every_flipped_bit_is_refused);

@@ -31,7 +31,7 @@ turn(struct rig *rig)
     rig_end(rig);
     if (rig_random(rig, 10) == 0) {
         rig_commit(rig, rig->in_flight_count);
-        ck_assert(journal_is_empty(rig->journal));
+        ck_assert(undo_log_is_empty(rig->undo_log));
         assert_same(rig);
     }
 }
@@ -76,13 +76,13 @@ START_TEST(an_ack_that_is_taken_back_is_held_where_it_was)
         record.message.id = m[1 - i]->id;
         rig_do(&rig, &record);
     }
-    ck_assert_uint_eq(x->held_count, 2);
+    ck_assert_uint_eq(x->unacked_count, 2);
     rig_rollback(&rig);
-    ck_assert_uint_eq(x->held_count, 3);
-    struct list_node *node = list_first(&x->held);
-    ck_assert_ptr_eq(node, &m[0]->in_held);
-    ck_assert_ptr_eq(node->next, &m[1]->in_held);
-    ck_assert_ptr_eq(node->next->next, &m[3]->in_held);
+    ck_assert_uint_eq(x->unacked_count, 3);
+    struct list_node *node = list_first(&x->unacked);
+    ck_assert_ptr_eq(node, &m[0]->in_unacked);
+    ck_assert_ptr_eq(node->next, &m[1]->in_unacked);
+    ck_assert_ptr_eq(node->next->next, &m[3]->in_unacked);
     assert_same(&rig);
     rig_fini(&rig);
 }
@@ -97,7 +97,7 @@ START_TEST(a_deleted_queue_comes_back_whole_but_for_durability_0)
     struct queue *q = hold_four(&rig, m)->queue;
     rig_end(&rig);
     rig_commit(&rig, 1);
-    uint64_t version = rig.a->directory_version;
+    uint64_t version = rig.a->queue_cache_version;
     rig_begin(&rig);
     struct record record = {.type = RECORD_QUEUE_DELETE, .queue = q->number};
     rig_do(&rig, &record);
@@ -105,7 +105,7 @@ START_TEST(a_deleted_queue_comes_back_whole_but_for_durability_0)
     rig_rollback(&rig);
     ck_assert_ptr_eq(state_queue(rig.a, 1), q);
     ck_assert_uint_eq(q->counts.messages, 3);
-    ck_assert_uint_eq(rig.a->directory_version, version + 2);
+    ck_assert_uint_eq(rig.a->queue_cache_version, version + 2);
     assert_same(&rig);
     rig_fini(&rig);
 }
@@ -134,28 +134,28 @@ START_TEST(a_commit_stops_at_its_mark)
 }
 END_TEST
 
-START_TEST(marking_twice_and_skipping_under_a_journal_are_taken_back)
+START_TEST(marking_twice_and_skipping_under_a_undo_log_are_taken_back)
 {
     struct state *s = state_new();
-    struct journal *j = journal_new();
+    struct undo_log *j = undo_log_new();
     state_skip(s, 4);
-    s->journal = j;
-    journal_mark(s, 5, 100);
-    journal_mark(s, 5, 100);
+    s->undo_log = j;
+    undo_log_mark(s, 5, 100);
+    undo_log_mark(s, 5, 100);
     state_skip(s, 3); /* passed already */
     ck_assert_uint_eq(s->applied, 5);
     state_skip(s, 7);
     ck_assert_uint_eq(s->applied, 7);
-    journal_commit(s, 6);
-    journal_rollback(s);
+    undo_log_commit(s, 6);
+    undo_log_rollback(s);
     ck_assert_uint_eq(s->applied, 5);
-    ck_assert_uint_eq(s->stamp_ms, 100);
+    ck_assert_uint_eq(s->timestamp_ms, 100);
     state_free(s);
-    journal_free(j);
+    undo_log_free(j);
 }
 END_TEST
 
-START_TEST(a_state_can_be_freed_with_a_full_journal)
+START_TEST(a_state_can_be_freed_with_a_full_undo_log)
 {
     struct rig rig;
     struct message *m[4];
@@ -164,13 +164,13 @@ START_TEST(a_state_can_be_freed_with_a_full_journal)
     struct session *x = hold_four(&rig, m);
     message_remove(rig.a, m[0]);
     message_remove(rig.a, m[3]);
-    session_end(rig.a, x, &(struct returning){.now_ms = rig.now_ms, .order = 100});
+    session_end(rig.a, x, &(struct requeue){.now_ms = rig.now_ms, .order = 100});
     rig_fini(&rig); /* the leak sanitizer looks on */
 }
 END_TEST
 
 Suite *
-suite_journal(void)
+suite_undo_log(void)
 {
     Suite *suite = suite_create("journal");
     TCase *tc = tcase_create("journal");
@@ -180,8 +180,8 @@ suite_journal(void)
     tcase_add_test(tc, an_ack_that_is_taken_back_is_held_where_it_was);
     tcase_add_test(tc, a_deleted_queue_comes_back_whole_but_for_durability_0);
     tcase_add_test(tc, a_commit_stops_at_its_mark);
-    tcase_add_test(tc, marking_twice_and_skipping_under_a_journal_are_taken_back);
-    tcase_add_test(tc, a_state_can_be_freed_with_a_full_journal);
+    tcase_add_test(tc, marking_twice_and_skipping_under_a_undo_log_are_taken_back);
+    tcase_add_test(tc, a_state_can_be_freed_with_a_full_undo_log);
     suite_add_tcase(suite, tc);
     return suite;
 }

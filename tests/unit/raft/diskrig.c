@@ -18,11 +18,11 @@
 static const uint8_t cluster_id[16] = "0123456789abcdef";
 
 static void
-bell(void *ctx)
+wakeup(void *ctx)
 {
     struct diskrig *g = ctx;
     uint64_t one = 1;
-    if (write(g->bell_fd, &one, sizeof one) != sizeof one)
+    if (write(g->wakeup_fd, &one, sizeof one) != sizeof one)
         abort();
 }
 
@@ -47,7 +47,7 @@ copy_file(const char *from, const char *to)
 }
 
 static void
-copy_folder(const char *from, const char *to)
+copy_dir(const char *from, const char *to)
 {
     char a[512];
     char b[512];
@@ -81,7 +81,7 @@ diskrig_init(struct diskrig *g)
     ck_assert_ptr_nonnull(mkdtemp(g->dir));
     snprintf(g->boot_id, sizeof g->boot_id, "boot-1");
     g->segment_bytes = 64 << 10;
-    g->bell_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    g->wakeup_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     ck_assert_int_eq(disk_init(g->dir, 1, cluster_id, &members, &g->error), ST_OK);
 }
 
@@ -89,21 +89,21 @@ void
 diskrig_fini(struct diskrig *g)
 {
     diskrig_close(g, false);
-    folder_remove(g->dir);
-    close(g->bell_fd);
+    dir_remove(g->dir);
+    close(g->wakeup_fd);
 }
 
 void
 diskrig_copy(struct diskrig *to, struct diskrig *from)
 {
-    static const char *const folders[] = {"", "/log", "/snapshots"};
-    folder_remove(to->dir);
+    static const char *const dirs[] = {"", "/log", "/snapshots"};
+    dir_remove(to->dir);
     for (int i = 0; i < 3; i++) {
         char a[200];
         char b[200];
-        snprintf(a, sizeof a, "%s%s", from->dir, folders[i]);
-        snprintf(b, sizeof b, "%s%s", to->dir, folders[i]);
-        copy_folder(a, b);
+        snprintf(a, sizeof a, "%s%s", from->dir, dirs[i]);
+        snprintf(b, sizeof b, "%s%s", to->dir, dirs[i]);
+        copy_dir(a, b);
     }
 }
 
@@ -153,17 +153,17 @@ restore_cb(void *ctx, uint64_t index, uint64_t term)
     uint64_t offset = 0;
     (void)term;
     for (;;) {
-        struct blob *piece;
-        enum status st = rlog_snapshot_read(g->r, offset, 100000, &piece);
+        struct blob *chunk;
+        enum status st = rlog_snapshot_read(g->r, offset, 100000, &chunk);
         if (st != ST_OK)
             return st;
         if (offset == 0) {
-            g->applied = get_u64(piece->data);
-            g->state = get_u64(piece->data + 8);
+            g->applied = get_u64(chunk->data);
+            g->state = get_u64(chunk->data + 8);
         }
-        size_t size = piece->size;
+        size_t size = chunk->size;
         offset += size;
-        blob_put(piece);
+        blob_put(chunk);
         if (size == 0)
             break;
     }
@@ -173,10 +173,10 @@ restore_cb(void *ctx, uint64_t index, uint64_t term)
 }
 
 static void
-fatal_cb(void *ctx, enum status why, const char *what)
+fatal_cb(void *ctx, enum status reason, const char *what)
 {
     struct diskrig *g = ctx;
-    g->fatal = why;
+    g->fatal = reason;
     snprintf(g->fatal_text, sizeof g->fatal_text, "%s", what);
 }
 
@@ -188,8 +188,8 @@ diskrig_open_disk(struct diskrig *g)
         .node_id = 1,
         .boot_id = g->boot_id,
         .segment_bytes = g->segment_bytes,
-        .bell = bell,
-        .bell_ctx = g,
+        .wakeup = wakeup,
+        .wakeup_ctx = g,
         .sys = g->sys,
         .salvage_cb = g->salvage_cb,
     };
@@ -243,9 +243,9 @@ void
 diskrig_poll(struct diskrig *g, int wait_ms)
 {
     uint64_t count;
-    struct pollfd p = {.fd = g->bell_fd, .events = POLLIN};
+    struct pollfd p = {.fd = g->wakeup_fd, .events = POLLIN};
     poll(&p, 1, wait_ms);
-    if (read(g->bell_fd, &count, sizeof count) < 0)
+    if (read(g->wakeup_fd, &count, sizeof count) < 0)
         count = 0;
     g->now_ms++;
     disk_deliver(g->disk, g->r, g->now_ms);

@@ -14,7 +14,7 @@ struct diskrig {
     struct disk *disk;
     struct rlog *r;
     struct disk_error error;
-    int bell_fd;
+    int wakeup_fd;
     uint64_t now_ms;
     uint64_t applied;
     uint64_t state;

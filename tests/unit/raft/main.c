@@ -22,7 +22,7 @@ main(void)
     srunner_add_suite(runner, suite_room());
     srunner_add_suite(runner, suite_snapshots());
     srunner_add_suite(runner, suite_disk());
-    srunner_add_suite(runner, suite_disk_aside());
+    srunner_add_suite(runner, suite_disk_quarantine());
     srunner_add_suite(runner, suite_disk_check());
     srunner_add_suite(runner, suite_disk_damage());
     srunner_add_suite(runner, suite_disk_failures());

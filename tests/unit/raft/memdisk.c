@@ -73,7 +73,7 @@ op_trim(void *ctx, uint64_t keep_first)
 }
 
 static void
-image_clear(struct mem_image *m)
+snapshot_clear(struct mem_snapshot *m)
 {
     bytes_fini(&m->data);
     memset(m, 0, sizeof *m);
@@ -83,20 +83,20 @@ static void
 op_snapshot_begin(void *ctx, const struct rlog_snapshot_meta *meta)
 {
     struct memdisk *d = ctx;
-    assert(!d->is_taking);
-    d->is_taking = true;
+    assert(!d->is_presettled);
+    d->is_presettled = true;
     d->is_take_finished = false;
-    image_clear(&d->taking);
-    d->taking.meta = *meta;
+    snapshot_clear(&d->presettled);
+    d->presettled.meta = *meta;
 }
 
 static void
-op_snapshot_write(void *ctx, struct blob *piece)
+op_snapshot_write(void *ctx, struct blob *chunk)
 {
     struct memdisk *d = ctx;
-    assert(d->is_taking);
-    bytes_put(&d->taking.data, piece->data, piece->size);
-    blob_put(piece);
+    assert(d->is_presettled);
+    bytes_put(&d->presettled.data, chunk->data, chunk->size);
+    blob_put(chunk);
 }
 
 static void
@@ -110,8 +110,8 @@ static void
 op_snapshot_cancel(void *ctx)
 {
     struct memdisk *d = ctx;
-    d->is_taking = d->is_take_finished = false;
-    image_clear(&d->taking);
+    d->is_presettled = d->is_take_finished = false;
+    snapshot_clear(&d->presettled);
 }
 
 static uint64_t
@@ -129,7 +129,7 @@ op_incoming_begin(void *ctx, const struct rlog_snapshot_meta *meta)
     d->is_receiving = true;
     d->is_receive_finished = false;
     d->receive_reported = 0;
-    image_clear(&d->receiving);
+    snapshot_clear(&d->receiving);
     d->receiving.meta = *meta;
 }
 
@@ -153,53 +153,53 @@ op_incoming_cancel(void *ctx)
 {
     struct memdisk *d = ctx;
     d->is_receiving = d->is_receive_finished = false;
-    image_clear(&d->receiving);
+    snapshot_clear(&d->receiving);
 }
 
 static void
 op_incoming_install(void *ctx)
 {
     struct memdisk *d = ctx;
-    assert(d->is_receiving && !d->is_taking);
+    assert(d->is_receiving && !d->is_presettled);
     d->is_installing = true;
 }
 
-static struct mem_image *
-image_at(struct memdisk *d, uint64_t index)
+static struct mem_snapshot *
+snapshot_at(struct memdisk *d, uint64_t index)
 {
-    for (int i = 0; i < MEM_IMAGES; i++)
-        if (d->images[i].meta.index == index)
-            return &d->images[i];
+    for (int i = 0; i < MEM_SNAPSHOTS; i++)
+        if (d->snapshots[i].meta.index == index)
+            return &d->snapshots[i];
     return NULL;
 }
 
 static enum status
 op_snapshot_read(
-    void *ctx, uint64_t index, uint64_t offset, size_t max, struct blob **ret_piece)
+    void *ctx, uint64_t index, uint64_t offset, size_t max, struct blob **ret_chunk)
 {
     struct memdisk *d = ctx;
-    struct mem_image *m = image_at(d, index);
+    struct mem_snapshot *m = snapshot_at(d, index);
     if (m == NULL)
         return ST_NOTFOUND;
     size_t left = offset < m->data.size ? m->data.size - offset : 0;
     size_t size = left < max ? left : max;
-    *ret_piece = blob_copy(slice_of(m->data.data + (size > 0 ? offset : 0), size));
+    *ret_chunk = blob_copy(slice_of(m->data.data + (size > 0 ? offset : 0), size));
     return ST_OK;
 }
 
 static void
 reap(struct memdisk *d)
 {
-    for (int i = 0; i < MEM_IMAGES; i++)
-        if (d->images[i].meta.index != 0 && d->images[i].holds == 0 &&
-            d->images[i].meta.index != d->newest)
-            image_clear(&d->images[i]);
+    for (int i = 0; i < MEM_SNAPSHOTS; i++)
+        if (d->snapshots[i].meta.index != 0 && d->snapshots[i].holds == 0 &&
+            d->snapshots[i].meta.index != d->newest)
+            snapshot_clear(&d->snapshots[i]);
 }
 
 static void
 op_snapshot_hold(void *ctx, uint64_t index)
 {
-    struct mem_image *m = image_at(ctx, index);
+    struct mem_snapshot *m = snapshot_at(ctx, index);
     assert(m != NULL);
     m->holds++;
 }
@@ -207,7 +207,7 @@ op_snapshot_hold(void *ctx, uint64_t index)
 static void
 op_snapshot_release(void *ctx, uint64_t index)
 {
-    struct mem_image *m = image_at(ctx, index);
+    struct mem_snapshot *m = snapshot_at(ctx, index);
     assert(m != NULL && m->holds > 0);
     m->holds--;
     reap(ctx);
@@ -255,7 +255,7 @@ static const struct rlog_disk_ops mem_ops = {
     .snapshot_hold = op_snapshot_hold,
     .snapshot_release = op_snapshot_release,
     .found_done = op_found_done,
-    .gate_opened = op_gate_opened,
+    .recovery_done = op_gate_opened,
     .health = op_health,
 };
 
@@ -296,17 +296,17 @@ memdisk_fini(struct memdisk *d)
     drop_from(d, 0);
     mem_free(d->records);
     mem_free(d->disk.found.entries);
-    for (int i = 0; i < MEM_IMAGES; i++)
-        image_clear(&d->images[i]);
-    image_clear(&d->taking);
-    image_clear(&d->receiving);
+    for (int i = 0; i < MEM_SNAPSHOTS; i++)
+        snapshot_clear(&d->snapshots[i]);
+    snapshot_clear(&d->presettled);
+    snapshot_clear(&d->receiving);
 }
 
 void
 memdisk_open(struct memdisk *d)
 {
     struct rlog_found *f = &d->disk.found;
-    struct mem_image *m = d->newest == 0 ? NULL : image_at(d, d->newest);
+    struct mem_snapshot *m = d->newest == 0 ? NULL : snapshot_at(d, d->newest);
     memset(f, 0, sizeof *f);
     f->term = d->term;
     f->vote = d->vote;
@@ -336,13 +336,13 @@ memdisk_open(struct memdisk *d)
             f->first_index = d->keep_first = s + 1;
         }
     }
-    for (int i = 0; i < MEM_IMAGES; i++)
-        d->images[i].holds = 0;
+    for (int i = 0; i < MEM_SNAPSHOTS; i++)
+        d->snapshots[i].holds = 0;
     reap(d);
     d->base = 0;
     d->base -= d->count; /* positions of what was found are <= 0, as wrapped numbers */
     d->written = d->synced = d->sync_asked = 0;
-    d->is_taking = d->is_receiving = d->is_installing = false;
+    d->is_presettled = d->is_receiving = d->is_installing = false;
 }
 
 void
@@ -364,8 +364,8 @@ void
 memdisk_wipe(struct memdisk *d)
 {
     drop_from(d, 0);
-    for (int i = 0; i < MEM_IMAGES; i++)
-        image_clear(&d->images[i]);
+    for (int i = 0; i < MEM_SNAPSHOTS; i++)
+        snapshot_clear(&d->snapshots[i]);
     d->newest = 0;
     d->keep_first = 1;
     memdisk_kill(d);
@@ -392,10 +392,10 @@ memdisk_sync(struct memdisk *d, struct rlog *r, uint64_t now_ms)
     rlog_on_synced(r, d->synced, now_ms);
 }
 
-static struct mem_image *
-put_in_force(struct memdisk *d, struct mem_image *from)
+static struct mem_snapshot *
+put_in_force(struct memdisk *d, struct mem_snapshot *from)
 {
-    struct mem_image *m = image_at(d, 0);
+    struct mem_snapshot *m = snapshot_at(d, 0);
     assert(m != NULL);
     *m = *from;
     memset(from, 0, sizeof *from);
@@ -404,7 +404,7 @@ put_in_force(struct memdisk *d, struct mem_image *from)
 }
 
 static void
-seal(struct mem_image *m)
+seal(struct mem_snapshot *m)
 {
     m->meta.size_bytes = m->data.size;
     m->meta.crc = crc32c(0, m->data.data, m->data.size);
@@ -415,7 +415,7 @@ deliver_incoming(struct memdisk *d, struct rlog *r, uint64_t now_ms)
 {
     if (d->is_receiving && d->receive_reported < d->receiving.data.size) {
         d->receive_reported = d->receiving.data.size;
-        rlog_on_snapshot(r, RLOG_SNAPSHOT_PIECE, &d->receiving.meta,
+        rlog_on_snapshot(r, RLOG_SNAPSHOT_CHUNK, &d->receiving.meta,
                          d->receive_reported, now_ms);
     }
     if (d->is_receiving && d->is_receive_finished && !d->is_installing) {
@@ -427,14 +427,14 @@ deliver_incoming(struct memdisk *d, struct rlog *r, uint64_t now_ms)
             rlog_on_snapshot(r, RLOG_SNAPSHOT_COMPLETE, &want, 0, now_ms);
         } else {
             d->is_receiving = false;
-            image_clear(&d->receiving);
+            snapshot_clear(&d->receiving);
             rlog_on_snapshot(r, RLOG_SNAPSHOT_REFUSED, &want, 0, now_ms);
         }
     }
     if (d->is_installing) {
         d->is_installing = d->is_receiving = false;
         d->installs++;
-        struct mem_image *m = put_in_force(d, &d->receiving);
+        struct mem_snapshot *m = put_in_force(d, &d->receiving);
         uint64_t end = d->base + d->count;
         drop_from(d, 0);
         d->base = d->written = d->synced = d->sync_asked = end;
@@ -447,10 +447,10 @@ deliver_incoming(struct memdisk *d, struct rlog *r, uint64_t now_ms)
 void
 memdisk_snapshots(struct memdisk *d, struct rlog *r, uint64_t now_ms)
 {
-    if (d->is_taking && d->is_take_finished) {
-        d->is_taking = d->is_take_finished = false;
-        seal(&d->taking);
-        struct mem_image *m = put_in_force(d, &d->taking);
+    if (d->is_presettled && d->is_take_finished) {
+        d->is_presettled = d->is_take_finished = false;
+        seal(&d->presettled);
+        struct mem_snapshot *m = put_in_force(d, &d->presettled);
         rlog_on_snapshot(r, RLOG_SNAPSHOT_STORED, &m->meta, 0, now_ms);
         reap(d);
     }

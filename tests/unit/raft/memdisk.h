@@ -9,13 +9,13 @@ struct mem_record {
     struct rlog_entry entry;
 };
 
-struct mem_image {
+struct mem_snapshot {
     struct rlog_snapshot_meta meta;
     struct bytes data;
     unsigned holds;
 };
 
-#define MEM_IMAGES 8
+#define MEM_SNAPSHOTS 8
 
 struct memdisk {
     struct rlog_disk disk;
@@ -31,15 +31,15 @@ struct memdisk {
     uint64_t synced;
     uint64_t sync_asked;
     unsigned syncs;
-    struct mem_image images[MEM_IMAGES]; /* index 0 = free */
+    struct mem_snapshot snapshots[MEM_SNAPSHOTS]; /* index 0 = free */
     uint64_t newest;
-    bool is_taking;
+    bool is_presettled;
     bool is_take_finished;
-    struct mem_image taking;
+    struct mem_snapshot presettled;
     bool is_receiving;
     bool is_receive_finished;
     bool is_installing;
-    struct mem_image receiving;
+    struct mem_snapshot receiving;
     uint64_t receive_reported;
     bool fail_term;
     unsigned reads;

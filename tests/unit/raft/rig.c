@@ -34,7 +34,7 @@ rig_new(unsigned count)
     for (unsigned i = 1; i <= count; i++) {
         rig->nodes[i].rig = rig;
         rig->nodes[i].id = i;
-        rig->nodes[i].image_bytes = 100;
+        rig->nodes[i].snapshot_bytes = 100;
         memdisk_init(&rig->nodes[i].disk, &members);
     }
     return rig;
@@ -69,7 +69,7 @@ send_cb(void *ctx, uint64_t peer, const struct rlog_frame *frame)
     struct rig_node *n = ctx;
     struct rig *rig = n->rig;
     struct bytes body = {0};
-    bytes_put_slice(&body, frame->head);
+    bytes_put_slice(&body, frame->header);
     for (uint32_t i = 0; i < frame->count; i++)
         bytes_put_slice(&body, rlog_payload(&frame->entries[i]));
     ck_assert_uint_le(body.size, LIMIT_FRAME_BYTES);
@@ -135,32 +135,32 @@ static enum status
 restore_cb(void *ctx, uint64_t index, uint64_t term)
 {
     struct rig_node *n = ctx;
-    struct bytes image = {0};
+    struct bytes snapshot = {0};
     (void)term;
     for (;;) {
-        struct blob *piece;
-        enum status st = rlog_snapshot_read(n->r, image.size, 4096, &piece);
+        struct blob *chunk;
+        enum status st = rlog_snapshot_read(n->r, snapshot.size, 4096, &chunk);
         ck_assert_int_eq(st, ST_OK);
-        size_t size = piece->size;
-        bytes_put_slice(&image, blob_slice(piece));
-        blob_put(piece);
+        size_t size = chunk->size;
+        bytes_put_slice(&snapshot, blob_slice(chunk));
+        blob_put(chunk);
         if (size == 0)
             break;
     }
-    ck_assert_uint_ge(image.size, 16);
-    n->applied = get_u64(image.data);
-    n->state = get_u64(image.data + 8);
+    ck_assert_uint_ge(snapshot.size, 16);
+    n->applied = get_u64(snapshot.data);
+    n->state = get_u64(snapshot.data + 8);
     ck_assert_uint_eq(n->applied, index);
     n->restores++;
-    bytes_fini(&image);
+    bytes_fini(&snapshot);
     return n->is_slow_restore ? ST_AGAIN : ST_OK;
 }
 
 static void
-fatal_cb(void *ctx, enum status why, const char *what)
+fatal_cb(void *ctx, enum status reason, const char *what)
 {
     struct rig_node *n = ctx;
-    n->fatal = why;
+    n->fatal = reason;
     snprintf(n->fatal_text, sizeof n->fatal_text, "%s", what);
 }
 
@@ -313,7 +313,7 @@ rig_converge(struct rig *rig, uint64_t index, uint64_t limit_ms)
                 n->applied != b.last_index)
                 same = false;
             else
-                ck_assert(n->state == first->state && a.chain == b.chain);
+                ck_assert(n->state == first->state && a.applied_hash == b.applied_hash);
         }
         if (same)
             return;
@@ -329,7 +329,7 @@ rig_converge(struct rig *rig, uint64_t index, uint64_t limit_ms)
                    (unsigned long long)s.stored_index,
                    (unsigned long long)s.commit_index,
                    (unsigned long long)s.applied_index,
-                   (unsigned long long)s.snapshot_index, s.is_gated,
+                   (unsigned long long)s.snapshot_index, s.is_recovering,
                    (int)rig->nodes[i].fatal, rig->nodes[i].fatal_text);
         }
     ck_abort_msg("no convergence after %llu ms", (unsigned long long)limit_ms);
@@ -356,7 +356,7 @@ rig_snapshot(struct rig *rig, struct rig_node *n)
     (void)rig;
     ck_assert_int_eq(rlog_snapshot_begin(n->r, &index), ST_OK);
     ck_assert_uint_eq(index, n->applied);
-    struct blob *b = blob_new(16 + n->image_bytes);
+    struct blob *b = blob_new(16 + n->snapshot_bytes);
     memset(b->data, 'i', b->size);
     put_u64(b->data, n->applied);
     put_u64(b->data + 8, n->state);

@@ -18,7 +18,7 @@ Suite *suite_heard(void);
 Suite *suite_room(void);
 Suite *suite_snapshots(void);
 Suite *suite_disk(void);
-Suite *suite_disk_aside(void);
+Suite *suite_disk_quarantine(void);
 Suite *suite_disk_check(void);
 Suite *suite_disk_damage(void);
 Suite *suite_disk_failures(void);

@@ -139,7 +139,7 @@ START_TEST(the_bootstrap_entry_is_the_same_on_every_node)
         ck_assert_mem_eq(first, e.blob->data, e.size);
         blob_put(e.blob);
         ck_assert_int_eq(disk_close(d, true), ST_OK);
-        folder_remove(dir);
+        dir_remove(dir);
     }
 }
 END_TEST

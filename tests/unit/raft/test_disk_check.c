@@ -90,23 +90,23 @@ check(struct diskrig *rig)
     return disk_check(&o, found, NULL, &verdict);
 }
 
-static struct disk_mend
+static struct disk_repair
 plan(struct diskrig *rig)
 {
     struct disk_options o = options_of(rig);
-    struct disk_mend m;
-    ck_assert_int_eq(disk_mend_plan(&o, &m, &rig->error), ST_OK);
+    struct disk_repair m;
+    ck_assert_int_eq(disk_repair_plan(&o, &m, &rig->error), ST_OK);
     return m;
 }
 
 static void
-mend(struct diskrig *rig, const struct disk_mend *m)
+repair(struct diskrig *rig, const struct disk_repair *m)
 {
-    char name[DISK_ASIDE_NAME_BYTES];
+    char name[DISK_QUARANTINE_NAME_BYTES];
     char path[120];
     char file[64];
     struct disk_options o = options_of(rig);
-    ck_assert_int_eq(disk_mend_do(&o, m, name, &rig->error), ST_OK);
+    ck_assert_int_eq(disk_repair_apply(&o, m, name, &rig->error), ST_OK);
     ck_assert_int_eq(strncmp(name, "quarantine-2", 12), 0);
     for (int i = 0; i < 2; i++) /* all that was there, byte for byte */
         for (unsigned n = 0; diskrig_name(&g, i == 0 ? "log" : "snapshots", n, file);
@@ -153,17 +153,18 @@ static void
 locate(uint64_t index, char file[64], size_t *ret_offset)
 {
     for (unsigned n = 0; diskrig_name(&g, "log", n, file); n++) {
-        struct segment_head head;
-        struct record_head h;
+        struct segment_header header;
+        struct record_header h;
         size_t size;
         uint8_t *data = diskrig_read(&g, file, &size);
-        ck_assert_int_eq(segment_head_get(data, &head), ST_OK);
-        size_t at = SEGMENT_HEAD_BYTES;
-        while (at + RECORD_HEAD_BYTES <= size &&
-               record_head_get(data + at, head.salt, &h) && h.index != index)
+        ck_assert_int_eq(segment_header_get(data, &header), ST_OK);
+        size_t at = SEGMENT_HEADER_BYTES;
+        while (at + DISK_RECORD_HEADER_BYTES <= size &&
+               record_header_get(data + at, header.salt, &h) && h.index != index)
             at += record_bytes(h.size);
-        bool is_here = at + RECORD_HEAD_BYTES <= size &&
-                       record_head_get(data + at, head.salt, &h) && h.index == index;
+        bool is_here = at + DISK_RECORD_HEADER_BYTES <= size &&
+                       record_header_get(data + at, header.salt, &h) &&
+                       h.index == index;
         mem_free(data);
         *ret_offset = at;
         if (is_here)
@@ -176,7 +177,7 @@ START_TEST(a_good_directory_is_good_and_is_not_changed)
 {
     fill();
     ck_assert_int_eq(check(&g), ST_OK);
-    ck_assert_int_eq(verdict.why, ST_OK);
+    ck_assert_int_eq(verdict.status, ST_OK);
     ck_assert_uint_eq(damaged, 0);
     ck_assert_uint_eq(files, 3 + diskrig_count(&g, "log"));
     ck_assert_uint_eq(verdict.node_id, 1);
@@ -184,7 +185,7 @@ START_TEST(a_good_directory_is_good_and_is_not_changed)
     ck_assert_uint_eq(verdict.first_index, 1);
     ck_assert_uint_eq(verdict.last_index, 47);
     ck_assert(!verdict.is_torn && !verdict.is_crashed && !verdict.is_rejoining);
-    struct disk_mend m = plan(&g);
+    struct disk_repair m = plan(&g);
     ck_assert(m.is_possible && m.cut_segment == 0 && !m.is_meta && !m.is_boot);
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     ck_assert_uint_eq(diskrig_last(&g), 48);
@@ -196,7 +197,7 @@ START_TEST(a_directory_in_use_or_without_data_is_not_examined)
     ck_assert_int_eq(check(&g), ST_EXISTS);
     diskrig_close(&g, true);
     ck_assert_int_eq(check(&g), ST_OK);
-    folder_remove(g.dir);
+    dir_remove(g.dir);
     ck_assert_int_eq(check(&g), ST_NOTFOUND);
 }
 END_TEST
@@ -213,7 +214,7 @@ START_TEST(every_flipped_bit_is_named_with_file_and_offset)
     copy_begin();
     flip(&copy, file, at + 500);
     ck_assert_int_eq(check(&copy), ST_OK);
-    ck_assert_int_eq(verdict.why, ST_CORRUPT);
+    ck_assert_int_eq(verdict.status, ST_CORRUPT);
     ck_assert_uint_eq(damaged, 1);
     ck_assert_str_eq(damaged_file, file);
     ck_assert_uint_eq(damaged_at, at);
@@ -222,9 +223,10 @@ START_TEST(every_flipped_bit_is_named_with_file_and_offset)
     static const char *const small[] = {"meta-1", "meta-2", "boot"};
     for (int i = 0; i < 4; i++) {
         copy_begin();
-        flip(&copy, i < 3 ? small[i] : file, i < 3 ? 20 : IMAGE_HEAD_BYTES + 290000);
+        flip(&copy, i < 3 ? small[i] : file,
+             i < 3 ? 20 : SNAPSHOT_FILE_HEADER_BYTES + 290000);
         ck_assert_int_eq(check(&copy), ST_OK);
-        ck_assert_int_eq(verdict.why, i < 3 ? ST_OK : ST_CORRUPT);
+        ck_assert_int_eq(verdict.status, i < 3 ? ST_OK : ST_CORRUPT);
         ck_assert_uint_eq(damaged, 1);
         ck_assert_str_eq(damaged_file, i < 3 ? small[i] : file);
         diskrig_fini(&copy);
@@ -243,38 +245,39 @@ START_TEST(a_torn_tail_is_said_and_is_no_damage)
     locate(3, file, &at);
     size_t size;
     uint8_t *data = diskrig_read(&g, file, &size);
-    memset(data + at + RECORD_HEAD_BYTES + 50, 0, size - at - RECORD_HEAD_BYTES - 50);
+    memset(data + at + DISK_RECORD_HEADER_BYTES + 50, 0,
+           size - at - DISK_RECORD_HEADER_BYTES - 50);
     diskrig_write(&g, file, data, size);
     mem_free(data);
     ck_assert_int_eq(check(&g), ST_OK);
-    ck_assert_int_eq(verdict.why, ST_OK);
+    ck_assert_int_eq(verdict.status, ST_OK);
     ck_assert(verdict.is_torn);
     ck_assert_uint_eq(verdict.last_index, 2);
     ck_assert_uint_eq(damaged, 0);
 }
 END_TEST
 
-START_TEST(a_damaged_body_counts_and_there_is_nothing_to_mend)
+START_TEST(a_damaged_body_counts_and_there_is_nothing_to_repair)
 {
     char file[64];
     size_t at;
     fill();
     locate(44, file, &at);
     copy_begin();
-    flip(&copy, file, at + RECORD_HEAD_BYTES + 17);
+    flip(&copy, file, at + DISK_RECORD_HEADER_BYTES + 17);
     ck_assert_int_eq(check(&copy), ST_OK);
-    ck_assert_int_eq(verdict.why, ST_OK);
+    ck_assert_int_eq(verdict.status, ST_OK);
     ck_assert_uint_eq(verdict.damaged_bodies, 1);
     ck_assert_uint_eq(damaged, 1);
     ck_assert_uint_eq(damaged_at, at);
-    struct disk_mend m = plan(&copy);
+    struct disk_repair m = plan(&copy);
     ck_assert(m.is_possible && m.cut_segment == 0);
     copy.salvage_cb = salvage;
     ck_assert_int_eq(diskrig_open(&copy), ST_OK);
     ck_assert_uint_eq(copy.applied, 48);
     /* With anything else damaged in it, it does not. */
     diskrig_close(&copy, true);
-    flip(&copy, file, at + RECORD_HEAD_BYTES + 30);
+    flip(&copy, file, at + DISK_RECORD_HEADER_BYTES + 30);
     ck_assert_int_eq(diskrig_open(&copy), ST_CORRUPT);
     diskrig_fini(&copy);
 }
@@ -288,22 +291,22 @@ START_TEST(a_damaged_log_is_cut_and_what_is_lost_is_said)
     for (uint64_t index = 3; index <= 47; index += 11) {
         locate(index, file, &at);
         copy_begin();
-        flip(&copy, file, at + (index % 2 == 0 ? 20 : RECORD_HEAD_BYTES + 5));
+        flip(&copy, file, at + (index % 2 == 0 ? 20 : DISK_RECORD_HEADER_BYTES + 5));
         ck_assert_int_eq(diskrig_open(&copy), ST_CORRUPT);
-        struct disk_mend m = plan(&copy);
+        struct disk_repair m = plan(&copy);
         ck_assert(m.is_possible && !m.by_others && m.cut_segment != 0);
         ck_assert_uint_eq(m.lost_first, index);
         ck_assert_uint_eq(m.lost_last, 47);
         ck_assert_uint_eq(m.cut_offset, at);
-        ck_assert_ptr_nonnull(strstr(m.why, "damaged record"));
+        ck_assert_ptr_nonnull(strstr(m.reason, "damaged record"));
         size_t size;
         uint8_t *bad = diskrig_read(&copy, file, &size); /* before it is mended */
         diskrig_write(&g, file, bad, size);
-        mend(&copy, &m);
-        flip(&g, file, at + (index % 2 == 0 ? 20 : RECORD_HEAD_BYTES + 5));
+        repair(&copy, &m);
+        flip(&g, file, at + (index % 2 == 0 ? 20 : DISK_RECORD_HEADER_BYTES + 5));
         mem_free(bad);
         ck_assert_int_eq(check(&copy), ST_OK);
-        ck_assert_int_eq(verdict.why, ST_OK);
+        ck_assert_int_eq(verdict.status, ST_OK);
         ck_assert(verdict.is_crashed);
         ck_assert_uint_eq(verdict.last_index, index - 1);
         ck_assert_int_eq(diskrig_open(&copy), ST_OK);
@@ -331,10 +334,10 @@ START_TEST(damage_below_the_snapshot_costs_nothing)
     flip(&copy, file, at + 20);
     flip(&g, file, at + 20);
     ck_assert_int_eq(diskrig_open(&copy), ST_CORRUPT);
-    struct disk_mend m = plan(&copy);
+    struct disk_repair m = plan(&copy);
     ck_assert(m.is_possible && m.drop_below != 0 && m.cut_segment == 0);
     ck_assert_uint_eq(m.lost_first, 0);
-    mend(&copy, &m);
+    repair(&copy, &m);
     ck_assert_int_eq(diskrig_open(&copy), ST_OK);
     ck_assert_uint_eq(copy.applied, applied + 1);
     diskrig_fini(&copy);
@@ -352,17 +355,17 @@ START_TEST(a_damaged_snapshot_is_given_up_when_the_log_has_all_of_it)
     uint64_t applied = g.applied;
     diskrig_close(&g, true);
     ck_assert(diskrig_name(&g, "snapshots", 0, file));
-    flip(&g, file, IMAGE_HEAD_BYTES + 290000);
+    flip(&g, file, SNAPSHOT_FILE_HEADER_BYTES + 290000);
     copy_begin();
     ck_assert_int_eq(diskrig_open(&copy), ST_CORRUPT);
     ck_assert_ptr_nonnull(strstr(copy.error.text, "damaged chunk"));
     ck_assert_str_eq(copy.error.file, file);
     diskrig_fini(&copy);
     copy_begin(); /* that start had cut off the room that was not used */
-    struct disk_mend m = plan(&copy);
-    ck_assert(m.is_possible && m.drops_images && m.keep_image == 0);
+    struct disk_repair m = plan(&copy);
+    ck_assert(m.is_possible && m.drops_snapshots && m.keep_snapshot == 0);
     ck_assert_uint_eq(m.lost_first, 0);
-    mend(&copy, &m);
+    repair(&copy, &m);
     ck_assert_int_eq(diskrig_open(&copy), ST_OK);
     ck_assert_uint_eq(copy.restored, 0);
     ck_assert_uint_eq(copy.applied, applied + 1);
@@ -380,18 +383,18 @@ START_TEST(a_lone_node_without_meta_gets_a_term_above_all_it_has)
     ck_assert_int_eq(diskrig_open(&copy), ST_CORRUPT);
     ck_assert(copy.error.is_final);
     ck_assert_int_eq(check(&copy), ST_OK);
-    ck_assert_int_eq(verdict.why, ST_CORRUPT);
+    ck_assert_int_eq(verdict.status, ST_CORRUPT);
     ck_assert_uint_eq(damaged, 2);
-    struct disk_mend m = plan(&copy);
+    struct disk_repair m = plan(&copy);
     ck_assert(m.is_possible && m.is_meta);
     ck_assert_uint_eq(m.term, 3);
     ck_assert_uint_eq(m.lost_first, 0);
     struct disk_options o = options_of(&copy);
     o.node_id = 0; /* no configuration was named */
-    ck_assert_int_eq(disk_mend_plan(&o, &m, &g.error), ST_OK);
+    ck_assert_int_eq(disk_repair_plan(&o, &m, &g.error), ST_OK);
     ck_assert(!m.is_possible);
     m = plan(&copy);
-    mend(&copy, &m);
+    repair(&copy, &m);
     ck_assert_int_eq(diskrig_open(&copy), ST_OK);
     ck_assert_uint_eq(copy.applied, 48);
     diskrig_fini(&copy);
@@ -409,21 +412,21 @@ START_TEST(what_others_have_is_not_mended_here)
         snprintf(members.members[i].address, 128, "node%u:7000", i + 1);
     }
     diskrig_close(&g, true);
-    folder_remove(g.dir);
+    dir_remove(g.dir);
     ck_assert_int_eq(disk_init(g.dir, 1, cluster_id, &members, &g.error), ST_OK);
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     diskrig_close(&g, true);
     locate(1, file, &at);
-    flip(&g, file, at + RECORD_HEAD_BYTES + 20);
-    struct disk_mend m = plan(&g);
+    flip(&g, file, at + DISK_RECORD_HEADER_BYTES + 20);
+    struct disk_repair m = plan(&g);
     ck_assert(!m.is_possible); /* nothing says who the members are */
-    flip(&g, file, at + RECORD_HEAD_BYTES + 20);
+    flip(&g, file, at + DISK_RECORD_HEADER_BYTES + 20);
     diskrig_write(&g, "boot", "x", 1);
     flip(&g, "meta-1", 3);
     flip(&g, "meta-2", 3);
     m = plan(&g);
     ck_assert(!m.is_possible && m.is_meta);
-    ck_assert_ptr_nonnull(strstr(m.why, "not the only voter"));
+    ck_assert_ptr_nonnull(strstr(m.reason, "not the only voter"));
 }
 END_TEST
 
@@ -438,7 +441,7 @@ suite_disk_check(void)
     tcase_add_test(t, a_directory_in_use_or_without_data_is_not_examined);
     tcase_add_test(t, every_flipped_bit_is_named_with_file_and_offset);
     tcase_add_test(t, a_torn_tail_is_said_and_is_no_damage);
-    tcase_add_test(t, a_damaged_body_counts_and_there_is_nothing_to_mend);
+    tcase_add_test(t, a_damaged_body_counts_and_there_is_nothing_to_repair);
     tcase_add_test(t, a_damaged_log_is_cut_and_what_is_lost_is_said);
     tcase_add_test(t, damage_below_the_snapshot_costs_nothing);
     tcase_add_test(t, a_damaged_snapshot_is_given_up_when_the_log_has_all_of_it);

@@ -45,13 +45,14 @@ die_after_a_record(char name[64])
     diskrig_settle(&g);
     diskrig_close(&g, false); /* no thread changes the directory any more */
     ck_assert(diskrig_name(&g, "log", 1, name)); /* after that of init */
-    struct segment_head head;
-    struct record_head h;
+    struct segment_header header;
+    struct record_header h;
     size_t size;
-    size_t end = SEGMENT_HEAD_BYTES;
+    size_t end = SEGMENT_HEADER_BYTES;
     uint8_t *data = diskrig_read(&g, name, &size);
-    ck_assert_int_eq(segment_head_get(data, &head), ST_OK);
-    while (record_head_get(data + end, head.salt, &h) && h.type != RECORD_MARK)
+    ck_assert_int_eq(segment_header_get(data, &header), ST_OK);
+    while (record_header_get(data + end, header.salt, &h) &&
+           h.type != RECORD_SYNC_MARKER)
         end += record_bytes(h.size);
     mem_free(data);
     return end;
@@ -130,8 +131,8 @@ START_TEST(a_flipped_bit_in_a_synced_record_is_damage_and_nothing_changes)
         size_t end = size;
         while (end > 0 && data[end - 1] == 0)
             end--;
-        if (end > SEGMENT_HEAD_BYTES)
-            end -= 48 < end - SEGMENT_HEAD_BYTES ? 48 : 0; /* not the mark itself */
+        if (end > SEGMENT_HEADER_BYTES)
+            end -= 48 < end - SEGMENT_HEADER_BYTES ? 48 : 0; /* not the mark itself */
         for (size_t at = 0; at < end; at += 3) {
             copy_begin();
             data[at] ^= 0x10;
@@ -196,7 +197,7 @@ START_TEST(a_clean_stop_knows_where_the_log_ends)
     ck_assert(diskrig_name(&g, "log", 1, name)); /* after that of init */
     size_t size;
     uint8_t *data = diskrig_read(&g, name, &size);
-    memset(data + SEGMENT_HEAD_BYTES, 0, size - SEGMENT_HEAD_BYTES);
+    memset(data + SEGMENT_HEADER_BYTES, 0, size - SEGMENT_HEADER_BYTES);
     diskrig_write(&g, name, data, size);
     mem_free(data);
     ck_assert_int_eq(diskrig_open_disk(&g), ST_CORRUPT);
@@ -244,7 +245,7 @@ START_TEST(a_damaged_snapshot_is_refused)
     diskrig_close(&g, true);
     ck_assert(diskrig_name(&g, "snapshots", 0, name));
     uint8_t *data = diskrig_read(&g, name, &size);
-    for (size_t at = 0; at < size; at += at < IMAGE_HEAD_BYTES ? 37 : 30011) {
+    for (size_t at = 0; at < size; at += at < SNAPSHOT_FILE_HEADER_BYTES ? 37 : 30011) {
         copy_begin();
         data[at] ^= 1;
         diskrig_write(&copy, name, data, size);
@@ -297,17 +298,18 @@ START_TEST(a_log_that_an_install_left_is_discarded)
     ck_assert(diskrig_name(&g, "snapshots", 0, name));
     uint8_t *data = diskrig_read(&g, name, &size);
     struct rlog_snapshot_meta meta;
-    ck_assert_int_eq(image_head_get(data, &meta, &cluster), ST_OK);
+    ck_assert_int_eq(snapshot_header_get(data, &meta, &cluster), ST_OK);
     uint64_t term = meta.term;
     for (int round = 0; round < 2; round++) {
         /* After the end of the log; then inside it, but of another term. */
         meta.index = round == 0 ? 1000 : 2;
         meta.term = round == 0 ? term : 1;
-        image_head_put(data, &meta, cluster);
-        put_u64(data + IMAGE_HEAD_BYTES + IMAGE_CHUNK_HEAD, meta.index);
-        image_chunk_put(data + IMAGE_HEAD_BYTES, 0,
-                        data + IMAGE_HEAD_BYTES + IMAGE_CHUNK_HEAD,
-                        (uint32_t)(size - IMAGE_HEAD_BYTES - IMAGE_CHUNK_HEAD));
+        snapshot_header_put(data, &meta, cluster);
+        put_u64(data + SNAPSHOT_FILE_HEADER_BYTES + SNAPSHOT_CHUNK_HEADER, meta.index);
+        snapshot_chunk_put(
+            data + SNAPSHOT_FILE_HEADER_BYTES, 0,
+            data + SNAPSHOT_FILE_HEADER_BYTES + SNAPSHOT_CHUNK_HEADER,
+            (uint32_t)(size - SNAPSHOT_FILE_HEADER_BYTES - SNAPSHOT_CHUNK_HEADER));
         copy_begin();
         diskrig_unlink_all(&copy, "snapshots");
         snprintf(ahead, sizeof ahead, "snapshots/%016x-%016x.snap",

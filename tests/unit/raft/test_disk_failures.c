@@ -38,12 +38,12 @@ static _Atomic unsigned sync_sleep_us;
 static _Atomic bool are_snapshots_full;
 
 static bool
-path_has(int fd, const char *part)
+path_has(int fd, const char *lq)
 {
     char link[64];
     char path[1024] = "";
     (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-    return readlink(link, path, sizeof path - 1) > 0 && strstr(path, part) != NULL;
+    return readlink(link, path, sizeof path - 1) > 0 && strstr(path, lq) != NULL;
 }
 
 /* Not the next segment, log/next.tmp, which a third thread makes whenever it gets to it. */

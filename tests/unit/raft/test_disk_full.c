@@ -20,9 +20,9 @@
 
 static struct diskrig g;
 static _Atomic bool is_full;
-static _Atomic bool is_segment_full; /* also what has been allocated */
-static _Atomic bool is_last_refusal; /* of that: then there is room */
-static _Atomic bool is_image_full;   /* but for what the reserve gives */
+static _Atomic bool is_segment_full;  /* also what has been allocated */
+static _Atomic bool is_last_refusal;  /* of that: then there is room */
+static _Atomic bool is_snapshot_full; /* but for what the reserve gives */
 static _Atomic bool are_marks_full;
 static _Atomic int marks_refused;
 static _Atomic int reserve_files_kept;
@@ -55,7 +55,7 @@ reserve_files(void)
 }
 
 static bool
-has_room_for(int fd)
+has_capacity_for(int fd)
 {
     if (is_full && is_named(fd, "boot.tmp"))
         return false;
@@ -64,7 +64,7 @@ has_room_for(int fd)
             is_segment_full = false;
         return false;
     }
-    return !is_image_full || !is_named(fd, "local.tmp") ||
+    return !is_snapshot_full || !is_named(fd, "local.tmp") ||
            (int)reserve_files() <= reserve_files_kept;
 }
 
@@ -72,9 +72,10 @@ static ssize_t
 my_pwritev(int fd, const struct iovec *iov, int count, off_t offset)
 {
     bool is_refused_mark = are_marks_full && count == 1 &&
-                           iov->iov_len == RECORD_HEAD_BYTES && is_named(fd, ".seg");
+                           iov->iov_len == DISK_RECORD_HEADER_BYTES &&
+                           is_named(fd, ".seg");
     marks_refused += is_refused_mark;
-    if (is_refused_mark || !has_room_for(fd)) {
+    if (is_refused_mark || !has_capacity_for(fd)) {
         errno = ENOSPC;
         return -1;
     }
@@ -144,7 +145,8 @@ wait_for_reserve(void)
 static void
 setup(void)
 {
-    is_full = is_segment_full = is_image_full = are_marks_full = is_sync_held = false;
+    is_full = is_segment_full = is_snapshot_full = are_marks_full = is_sync_held =
+        false;
     is_last_refusal = false;
     syncs_held = marks_refused = 0;
     reserve_files_kept = 0;
@@ -312,14 +314,14 @@ START_TEST(a_snapshot_takes_room_from_the_reserve)
 {
     diskrig_submit(&g, 10, true);
     diskrig_settle(&g);
-    is_image_full = true;
+    is_snapshot_full = true;
     reserve_files_kept = 2;
     diskrig_snapshot(&g, 600000);
     struct rlog_status s;
     rlog_get_status(g.r, &s);
     ck_assert_int_eq(g.fatal, ST_OK);
     ck_assert_uint_eq(s.snapshot_index, g.applied);
-    is_image_full = false;
+    is_snapshot_full = false;
     wait_for_reserve();
 }
 END_TEST
@@ -332,7 +334,7 @@ START_TEST(a_snapshot_without_room_is_given_up_and_the_old_one_stays)
     uint64_t first = g.applied;
     uint64_t last = diskrig_submit(&g, 10, true);
     diskrig_settle(&g);
-    is_image_full = true;
+    is_snapshot_full = true;
     reserve_files_kept = -1;
     diskrig_snapshot(&g, 600000);
     struct rlog_status s;
@@ -340,7 +342,7 @@ START_TEST(a_snapshot_without_room_is_given_up_and_the_old_one_stays)
     ck_assert_int_eq(g.fatal, ST_OK);
     ck_assert_uint_eq(s.snapshot_index, first);
     ck_assert_uint_eq(diskrig_count(&g, "snapshots"), 1);
-    is_image_full = false;
+    is_snapshot_full = false;
     wait_for_reserve(); /* it is made whole again */
     diskrig_snapshot(&g, 600000);
     rlog_get_status(g.r, &s);

@@ -38,23 +38,23 @@ fill(struct rig_node *n, bool is_full)
 
 START_TEST(there_is_room_while_a_majority_has_some)
 {
-    ck_assert(rlog_has_room(leader->r));
+    ck_assert(rlog_has_capacity(leader->r));
     for (int i = 0; i < 2; i++) {
         fill(others[i], true);
-        ck_assert(rlog_has_room(leader->r));
+        ck_assert(rlog_has_capacity(leader->r));
         fill(others[i], false);
     }
     fill(leader, true);
-    ck_assert(rlog_has_room(leader->r));
+    ck_assert(rlog_has_capacity(leader->r));
     fill(others[0], true);
-    ck_assert(!rlog_has_room(leader->r));
+    ck_assert(!rlog_has_capacity(leader->r));
     fill(leader, false);
-    ck_assert(rlog_has_room(leader->r));
+    ck_assert(rlog_has_capacity(leader->r));
     fill(others[1], true);
-    ck_assert(!rlog_has_room(leader->r));
+    ck_assert(!rlog_has_capacity(leader->r));
     fill(others[0], false);
-    ck_assert(rlog_has_room(leader->r));
-    ck_assert(rig_status(leader).has_room);
+    ck_assert(rlog_has_capacity(leader->r));
+    ck_assert(rig_status(leader).has_capacity);
 }
 END_TEST
 
@@ -63,11 +63,11 @@ START_TEST(a_member_that_is_away_has_no_room_when_another_is_full)
 {
     rig_stop(rig, others[0]->id, false, true);
     rig_run(rig, 300);
-    ck_assert(rlog_has_room(leader->r)); /* nobody is full */
+    ck_assert(rlog_has_capacity(leader->r)); /* nobody is full */
     fill(others[1], true);
-    ck_assert(!rlog_has_room(leader->r));
+    ck_assert(!rlog_has_capacity(leader->r));
     fill(others[1], false);
-    ck_assert(rlog_has_room(leader->r));
+    ck_assert(rlog_has_capacity(leader->r));
 }
 END_TEST
 
@@ -153,10 +153,10 @@ START_TEST(one_node_alone_has_room_or_not)
     struct rig *one = rig_new(1);
     ck_assert_int_eq(rig_start(one, 1, false), ST_OK);
     struct rig_node *n = rig_leader(one, 5000);
-    ck_assert(rlog_has_room(n->r));
+    ck_assert(rlog_has_capacity(n->r));
     n->disk.health.is_full = true;
     rig_run(one, 300);
-    ck_assert(!rlog_has_room(n->r) && rlog_is_full(n->r));
+    ck_assert(!rlog_has_capacity(n->r) && rlog_is_full(n->r));
     ck_assert_uint_eq(rlog_better_leader(n->r), 0);
     rig_free(one);
 }

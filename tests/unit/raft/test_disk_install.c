@@ -17,27 +17,27 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define IMAGE_BYTES 700000
-#define CHUNKS      3
+#define SNAPSHOT_BYTES 700000
+#define CHUNKS         3
 
 static struct diskrig g;
-static uint8_t image[IMAGE_BYTES];
+static uint8_t snapshot[SNAPSHOT_BYTES];
 
 static void
 setup(void)
 {
     struct rlog_members members;
     diskrig_init(&g);
-    folder_remove(g.dir);
+    dir_remove(g.dir);
     rig_members(3, &members);
     ck_assert_int_eq(
         disk_init(g.dir, 1, (const uint8_t *)"0123456789abcdef", &members, &g.error),
         ST_OK);
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
-    for (size_t i = 0; i < IMAGE_BYTES; i++)
-        image[i] = (uint8_t)(i * 31 / 7);
-    put_u64(image, 1000);
-    put_u64(image + 8, 4711);
+    for (size_t i = 0; i < SNAPSHOT_BYTES; i++)
+        snapshot[i] = (uint8_t)(i * 31 / 7);
+    put_u64(snapshot, 1000);
+    put_u64(snapshot + 8, 4711);
 }
 
 static void
@@ -79,13 +79,13 @@ static void
 offer_at(uint64_t index)
 {
     struct bytes body = {0};
-    put_u64(image, index); /* what the test's state machine has applied */
+    put_u64(snapshot, index); /* what the test's state machine has applied */
     struct rlog_snapshot_meta m = {.index = index,
                                    .term = 3,
-                                   .chain = 99,
+                                   .applied_hash = 99,
                                    .members_index = 1,
-                                   .size_bytes = IMAGE_BYTES,
-                                   .crc = crc32c(0, image, IMAGE_BYTES)};
+                                   .size_bytes = SNAPSHOT_BYTES,
+                                   .crc = crc32c(0, snapshot, SNAPSHOT_BYTES)};
     rig_members(3, &m.members);
     rlog_wire_put_offer(&body, 3, &m);
     inject(RLOG_FRAME_SNAPSHOT_OFFER, &body);
@@ -104,11 +104,11 @@ chunk_of(unsigned n, uint64_t index)
     struct bytes body = {0};
     struct rlog_chunk c = {.term = 3, .index = index, .snapshot_term = 3};
     c.offset = (uint64_t)n * LIMIT_SNAPSHOT_CHUNK;
-    uint64_t left = IMAGE_BYTES - c.offset;
+    uint64_t left = SNAPSHOT_BYTES - c.offset;
     c.size = left < LIMIT_SNAPSHOT_CHUNK ? (uint32_t)left : LIMIT_SNAPSHOT_CHUNK;
-    c.crc = crc32c(0, image + c.offset, c.size);
+    c.crc = crc32c(0, snapshot + c.offset, c.size);
     rlog_wire_put_chunk(&body, &c);
-    bytes_put(&body, image + c.offset, c.size);
+    bytes_put(&body, snapshot + c.offset, c.size);
     inject(RLOG_FRAME_SNAPSHOT_CHUNK, &body);
     bytes_fini(&body);
 }
@@ -205,7 +205,7 @@ START_TEST(an_installed_snapshot_replaces_the_log_and_the_log_goes_on)
     ck_assert_uint_eq(g.state, 4711);
     ck_assert_uint_eq(status().first_index, 1001);
     ck_assert_uint_eq(status().last_index, 1000);
-    ck_assert_uint_eq(status().chain, 99);
+    ck_assert_uint_eq(status().applied_hash, 99);
     ck_assert(!diskrig_exists(&g, "snapshots/incoming.tmp"));
     append(3, 1000, 3, 20, 1020);
     diskrig_settle(&g);
@@ -278,13 +278,13 @@ END_TEST
 START_TEST(a_transfer_with_the_wrong_bytes_is_refused_and_can_be_repeated)
 {
     offer();
-    image[IMAGE_BYTES / 2] ^= 1; /* each chunk is right, the whole is not */
+    snapshot[SNAPSHOT_BYTES / 2] ^= 1; /* each chunk is right, the whole is not */
     for (unsigned n = 0; n < CHUNKS; n++)
         chunk(n);
     diskrig_await(&g, !g.r->incoming.is_active);
     ck_assert_int_eq(g.fatal, ST_OK);
     ck_assert_uint_eq(status().snapshot_index, 0);
-    image[IMAGE_BYTES / 2] ^= 1;
+    snapshot[SNAPSHOT_BYTES / 2] ^= 1;
     offer();
     for (unsigned n = 0; n < CHUNKS; n++)
         chunk(n);

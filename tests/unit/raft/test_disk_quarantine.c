@@ -30,7 +30,7 @@ setup(void)
 {
     struct rlog_members members;
     diskrig_init(&g);
-    folder_remove(g.dir);
+    dir_remove(g.dir);
     rig_members(3, &members);
     ck_assert_int_eq(disk_init(g.dir, 1, cluster_id, &members, &g.error), ST_OK);
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
@@ -86,12 +86,12 @@ status(void)
 }
 
 static enum status
-set_aside(struct diskrig *rig, char name[DISK_ASIDE_NAME_BYTES])
+quarantine(struct diskrig *rig, char name[DISK_QUARANTINE_NAME_BYTES])
 {
     struct disk_options options = {.dir = rig->dir, .node_id = 1, .sys = rig->sys};
     memcpy(options.cluster_id, cluster_id, 16);
-    return disk_set_aside(&options, "log/1.seg: at 64: damaged record", name,
-                          &rig->error);
+    return disk_quarantine(&options, "log/1.seg: at 64: damaged record", name,
+                           &rig->error);
 }
 
 static void
@@ -109,13 +109,13 @@ fill(void)
 
 /* What it takes to be a log set aside: all files of the old one, byte for byte. */
 static void
-check_aside(struct diskrig *rig, struct diskrig *old, const char *name)
+check_quarantine(struct diskrig *rig, struct diskrig *old, const char *name)
 {
-    static const char *const folders[] = {"log", "snapshots"};
+    static const char *const dirs[] = {"log", "snapshots"};
     char file[64];
     char path[120];
     for (int i = 0; i < 2; i++) {
-        for (unsigned n = 0; diskrig_name(old, folders[i], n, file); n++) {
+        for (unsigned n = 0; diskrig_name(old, dirs[i], n, file); n++) {
             size_t size;
             size_t old_size;
             uint8_t *was = diskrig_read(old, file, &old_size);
@@ -129,15 +129,15 @@ check_aside(struct diskrig *rig, struct diskrig *old, const char *name)
     }
     size_t size;
     snprintf(path, sizeof path, "%.39s/reason", name);
-    char *why = (char *)diskrig_read(rig, path, &size);
-    ck_assert_ptr_nonnull(memmem(why, size, "damaged record", 14));
-    mem_free(why);
+    char *reason = (char *)diskrig_read(rig, path, &size);
+    ck_assert_ptr_nonnull(memmem(reason, size, "damaged record", 14));
+    mem_free(reason);
     snprintf(path, sizeof path, "%.39s/boot", name);
     ck_assert(diskrig_exists(rig, path));
 }
 
 static void
-find_aside(struct diskrig *rig, char out[64])
+find_quarantine(struct diskrig *rig, char out[64])
 {
     for (unsigned n = 0; diskrig_name(rig, ".", n, out); n++)
         if (strncmp(out, "./quarantine-", 13) == 0)
@@ -166,14 +166,14 @@ copy_begin(void)
     diskrig_copy(&copy, &g);
 }
 
-START_TEST(a_log_set_aside_is_whole_and_the_node_is_blank_with_its_term)
+START_TEST(a_log_quarantine_is_whole_and_the_node_is_blank_with_its_term)
 {
-    char name[DISK_ASIDE_NAME_BYTES];
+    char name[DISK_QUARANTINE_NAME_BYTES];
     fill();
     copy_begin();
-    ck_assert_int_eq(set_aside(&g, name), ST_OK);
+    ck_assert_int_eq(quarantine(&g, name), ST_OK);
     ck_assert_int_eq(strncmp(name, "quarantine-2", 12), 0);
-    check_aside(&g, &copy, name);
+    check_quarantine(&g, &copy, name);
     check_blank(&g);
     diskrig_fini(&copy);
 }
@@ -193,9 +193,9 @@ leader_ends_at(uint64_t index, uint64_t term)
 
 START_TEST(it_stays_so_until_the_gate_opens_and_no_longer)
 {
-    char name[DISK_ASIDE_NAME_BYTES];
+    char name[DISK_QUARANTINE_NAME_BYTES];
     fill();
-    ck_assert_int_eq(set_aside(&g, name), ST_OK);
+    ck_assert_int_eq(quarantine(&g, name), ST_OK);
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     ck_assert(status().is_rejoining);
     ck_assert_uint_eq(status().term, 2);
@@ -208,20 +208,20 @@ START_TEST(it_stays_so_until_the_gate_opens_and_no_longer)
     leader_ends_at(8, 3);
     append(3, 4, 3, 4, 8);
     diskrig_settle(&g);
-    diskrig_await(&g, !status().is_gated); /* it opens with their sync */
+    diskrig_await(&g, !status().is_recovering); /* it opens with their sync */
     diskrig_close(&g, false);
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     ck_assert(!disk_is_rejoining(g.disk) && !disk_is_crashed(g.disk));
-    ck_assert(!status().is_gated);
+    ck_assert(!status().is_recovering);
 }
 END_TEST
 
 START_TEST(it_is_remembered_when_a_copy_of_meta_or_the_boot_file_is_damaged)
 {
     static const char *const files[] = {"meta-1", "meta-2", "boot"};
-    char name[DISK_ASIDE_NAME_BYTES];
+    char name[DISK_QUARANTINE_NAME_BYTES];
     fill();
-    ck_assert_int_eq(set_aside(&g, name), ST_OK);
+    ck_assert_int_eq(quarantine(&g, name), ST_OK);
     for (int i = 0; i < 3; i++) {
         copy_begin();
         diskrig_write(&copy, files[i], "x", 1);
@@ -300,20 +300,20 @@ static const struct disk_sys ending = {.pwritev = ending_pwritev,
 
 /* False: it came to its end. */
 static bool
-ends_at(int call, bool after, bool is_open)
+ends_at(int api_request, bool after, bool is_open)
 {
     int state;
     fflush(stdout);
     pid_t pid = fork();
     ck_assert_int_ge(pid, 0);
     if (pid == 0) {
-        char name[DISK_ASIDE_NAME_BYTES];
-        calls_left = call;
+        char name[DISK_QUARANTINE_NAME_BYTES];
+        calls_left = api_request;
         is_after = after;
         copy.sys = &ending;
         if (is_open)
             _exit(diskrig_open_disk(&copy) == ST_OK ? 0 : 1);
-        _exit(set_aside(&copy, name) == ST_OK ? 0 : 1);
+        _exit(quarantine(&copy, name) == ST_OK ? 0 : 1);
     }
     ck_assert_int_eq(waitpid(pid, &state, 0), pid);
     ck_assert(WIFEXITED(state));
@@ -323,11 +323,11 @@ ends_at(int call, bool after, bool is_open)
 
 /* Ended at the call, then (second >= 0) once more in the start that finishes it. */
 static bool
-survives(int call, bool after, int second)
+survives(int api_request, bool after, int second)
 {
     char name[64];
     copy_begin();
-    bool has_ended = ends_at(call, after, false);
+    bool has_ended = ends_at(api_request, after, false);
     if (second >= 0)
         ends_at(second, after, true);
     copy.sys = NULL;
@@ -339,14 +339,14 @@ survives(int call, bool after, int second)
         ck_assert(has_ended);
         ck_assert_uint_eq(disk_rlog(copy.disk)->found.snapshot.index, 21);
         diskrig_close(&copy, false);
-        ck_assert_int_eq(set_aside(&copy, name), ST_OK);
+        ck_assert_int_eq(quarantine(&copy, name), ST_OK);
     } else {
         diskrig_close(&copy, false);
     }
     check_blank(&copy);
-    find_aside(&copy, name);
+    find_quarantine(&copy, name);
     if (is_begun) /* else the start has tidied up the segments */
-        check_aside(&copy, &g, name);
+        check_quarantine(&copy, &g, name);
     ck_assert(!diskrig_exists(&copy, "quarantine"));
     diskrig_fini(&copy);
     return has_ended;
@@ -374,7 +374,7 @@ END_TEST
 /* ---- bounds ---- */
 
 static void
-make_asides(struct diskrig *rig, int count, const char *format)
+make_quarantines(struct diskrig *rig, int count, const char *format)
 {
     char path[200];
     for (int i = 0; i < count; i++) {
@@ -389,10 +389,10 @@ make_asides(struct diskrig *rig, int count, const char *format)
 
 START_TEST(as_many_as_may_be_kept_are_named_and_no_more_is_made)
 {
-    char name[DISK_ASIDE_NAME_BYTES];
+    char name[DISK_QUARANTINE_NAME_BYTES];
     fill();
-    make_asides(&g, DISK_ASIDES_MAX, "quarantine-2001010%dT000000Z");
-    ck_assert_int_eq(set_aside(&g, name), ST_RANGE);
+    make_quarantines(&g, DISK_QUARANTINES_MAX, "quarantine-2001010%dT000000Z");
+    ck_assert_int_eq(quarantine(&g, name), ST_RANGE);
     ck_assert_ptr_nonnull(strstr(g.error.text, "quarantine-20010101T000000Z"));
     ck_assert_ptr_nonnull(strstr(g.error.text, "quarantine-20010108T000000Z"));
     ck_assert(!diskrig_exists(&g, "quarantine"));
@@ -403,44 +403,44 @@ END_TEST
 
 START_TEST(within_an_hour_only_so_many_are_made)
 {
-    char name[DISK_ASIDE_NAME_BYTES];
+    char name[DISK_QUARANTINE_NAME_BYTES];
     fill();
-    make_asides(&g, 4, "quarantine-2001010%dT000000Z");
-    for (int i = 0; i < DISK_ASIDES_PER_HOUR; i++) {
-        ck_assert_int_eq(set_aside(&g, name), ST_OK);
+    make_quarantines(&g, 4, "quarantine-2001010%dT000000Z");
+    for (int i = 0; i < DISK_QUARANTINES_PER_HOUR; i++) {
+        ck_assert_int_eq(quarantine(&g, name), ST_OK);
         check_blank(&g);
         diskrig_close(&g, false);
     }
-    ck_assert_int_eq(set_aside(&g, name), ST_AGAIN);
+    ck_assert_int_eq(quarantine(&g, name), ST_AGAIN);
     ck_assert_ptr_nonnull(strstr(g.error.text, "within an hour"));
 }
 END_TEST
 
 START_TEST(a_directory_in_use_or_of_another_node_is_not_touched)
 {
-    char name[DISK_ASIDE_NAME_BYTES];
+    char name[DISK_QUARANTINE_NAME_BYTES];
     struct disk_options options = {.dir = g.dir, .node_id = 2};
     memcpy(options.cluster_id, cluster_id, 16);
-    ck_assert_int_eq(set_aside(&g, name), ST_EXISTS);
+    ck_assert_int_eq(quarantine(&g, name), ST_EXISTS);
     diskrig_close(&g, true);
-    ck_assert_int_eq(disk_set_aside(&options, "why", name, &g.error), ST_DENIED);
+    ck_assert_int_eq(disk_quarantine(&options, "why", name, &g.error), ST_DENIED);
     ck_assert(!diskrig_exists(&g, "quarantine"));
     diskrig_write(&g, "meta-1", "x", 1);
     diskrig_write(&g, "meta-2", "y", 1);
-    ck_assert_int_eq(set_aside(&g, name), ST_CORRUPT);
+    ck_assert_int_eq(quarantine(&g, name), ST_CORRUPT);
     ck_assert(g.error.is_final);
     ck_assert(!diskrig_exists(&g, "quarantine"));
 }
 END_TEST
 
 Suite *
-suite_disk_aside(void)
+suite_disk_quarantine(void)
 {
     Suite *s = suite_create("disk_aside");
     TCase *t = tcase_create("quarantine");
     tcase_set_timeout(t, 300);
     tcase_add_checked_fixture(t, setup, teardown);
-    tcase_add_test(t, a_log_set_aside_is_whole_and_the_node_is_blank_with_its_term);
+    tcase_add_test(t, a_log_quarantine_is_whole_and_the_node_is_blank_with_its_term);
     tcase_add_test(t, it_stays_so_until_the_gate_opens_and_no_longer);
     tcase_add_test(t, it_is_remembered_when_a_copy_of_meta_or_the_boot_file_is_damaged);
     tcase_add_loop_test(

@@ -32,23 +32,23 @@ check_hex(const void *data, size_t size, const char *hex)
 
 START_TEST(a_segment_begins_as_in_the_manual)
 {
-    uint8_t out[SEGMENT_HEAD_BYTES];
-    struct segment_head h = {.number = 7,
-                             .salt = 0x1122334455667788,
-                             .cluster = 0x3736353433323130,
-                             .node_id = 1};
-    struct segment_head back;
-    segment_head_put(out, &h);
+    uint8_t out[SEGMENT_HEADER_BYTES];
+    struct segment_header h = {.number = 7,
+                               .salt = 0x1122334455667788,
+                               .cluster = 0x3736353433323130,
+                               .node_id = 1};
+    struct segment_header back;
+    segment_header_put(out, &h);
     check_hex(out, sizeof out,
               "48 46 53 45 47 4d 4e 54 02 00 00 00 00 00 00 00 "
               "07 00 00 00 00 00 00 00 88 77 66 55 44 33 22 11 "
               "30 31 32 33 34 35 36 37 01 00 00 00 00 00 00 00 "
               "00 00 00 00 00 00 00 00 00 00 00 00 26 b9 62 5d");
-    ck_assert_int_eq(segment_head_get(out, &back), ST_OK);
+    ck_assert_int_eq(segment_header_get(out, &back), ST_OK);
     ck_assert(back.number == 7 && back.salt == h.salt && back.node_id == 1);
     for (size_t i = 0; i < sizeof out; i++) {
         out[i] ^= 1;
-        ck_assert_int_ne(segment_head_get(out, &back), ST_OK);
+        ck_assert_int_ne(segment_header_get(out, &back), ST_OK);
         out[i] ^= 1;
     }
 }
@@ -56,29 +56,30 @@ END_TEST
 
 START_TEST(a_record_is_as_in_the_manual)
 {
-    uint8_t out[RECORD_HEAD_BYTES];
-    struct record_head h = {.size = 5,
-                            .crc = crc32c(0, "Hello", 5),
-                            .type = RLOG_COMMAND,
-                            .is_sync = true,
-                            .number = 12,
-                            .index = 10,
-                            .term = 3,
-                            .synced = 11};
-    struct record_head back;
-    record_head_put(out, &h, 0x1122334455667788);
+    uint8_t out[DISK_RECORD_HEADER_BYTES];
+    struct record_header h = {.size = 5,
+                              .crc = crc32c(0, "Hello", 5),
+                              .type = RLOG_COMMAND,
+                              .is_sync = true,
+                              .number = 12,
+                              .index = 10,
+                              .term = 3,
+                              .synced = 11};
+    struct record_header back;
+    record_header_put(out, &h, 0x1122334455667788);
     check_hex(out, sizeof out,
               "9c 36 e8 91 05 00 00 00 1b 0e d9 81 01 01 00 00 "
               "0c 00 00 00 00 00 00 00 0a 00 00 00 00 00 00 00 "
               "03 00 00 00 00 00 00 00 0b 00 00 00 00 00 00 00");
-    ck_assert(record_head_get(out, 0x1122334455667788, &back));
+    ck_assert(record_header_get(out, 0x1122334455667788, &back));
     ck_assert(back.size == 5 && back.number == 12 && back.index == 10 &&
               back.term == 3 && back.synced == 11 && back.is_sync &&
               back.type == RLOG_COMMAND);
-    ck_assert(!record_head_get(out, 0x1122334455667789, &back)); /* another segment's */
+    ck_assert(
+        !record_header_get(out, 0x1122334455667789, &back)); /* another segment's */
     for (size_t i = 0; i < sizeof out; i++) {
         out[i] ^= 1;
-        ck_assert(!record_head_get(out, 0x1122334455667788, &back));
+        ck_assert(!record_header_get(out, 0x1122334455667788, &back));
         out[i] ^= 1;
     }
 }
@@ -140,25 +141,26 @@ START_TEST(meta_and_boot_come_back_and_are_checked)
 }
 END_TEST
 
-START_TEST(an_image_head_comes_back_and_chunks_cannot_change_places)
+START_TEST(an_snapshot_head_comes_back_and_chunks_cannot_change_places)
 {
-    static uint8_t out[IMAGE_HEAD_BYTES];
+    static uint8_t out[SNAPSHOT_FILE_HEADER_BYTES];
     struct rlog_snapshot_meta m = {
-        .index = 90, .term = 3, .chain = 5, .members_index = 1, .size_bytes = 7};
+        .index = 90, .term = 3, .applied_hash = 5, .members_index = 1, .size_bytes = 7};
     struct rlog_snapshot_meta m2;
     uint64_t cluster;
     rig_members(RLOG_MEMBERS_MAX, &m.members);
-    image_head_put(out, &m, 42);
-    ck_assert_int_eq(image_head_get(out, &m2, &cluster), ST_OK);
+    snapshot_header_put(out, &m, 42);
+    ck_assert_int_eq(snapshot_header_get(out, &m2, &cluster), ST_OK);
     ck_assert(m2.index == 90 && m2.size_bytes == 7 && cluster == 42);
-    uint8_t head[IMAGE_CHUNK_HEAD];
-    image_chunk_put(head, 3, "abc", 3);
-    ck_assert(image_chunk_check(head, 3, "abc", 3));
-    ck_assert(!image_chunk_check(head, 4, "abc", 3));
-    ck_assert(!image_chunk_check(head, 3, "abd", 3));
-    ck_assert_uint_eq(image_file_bytes(0), IMAGE_HEAD_BYTES);
-    ck_assert_uint_eq(image_file_bytes(1), IMAGE_HEAD_BYTES + 9);
-    ck_assert_uint_eq(image_file_bytes(IMAGE_CHUNK_BYTES), image_chunk_offset(1));
+    uint8_t header[SNAPSHOT_CHUNK_HEADER];
+    snapshot_chunk_put(header, 3, "abc", 3);
+    ck_assert(snapshot_chunk_check(header, 3, "abc", 3));
+    ck_assert(!snapshot_chunk_check(header, 4, "abc", 3));
+    ck_assert(!snapshot_chunk_check(header, 3, "abd", 3));
+    ck_assert_uint_eq(snapshot_file_bytes(0), SNAPSHOT_FILE_HEADER_BYTES);
+    ck_assert_uint_eq(snapshot_file_bytes(1), SNAPSHOT_FILE_HEADER_BYTES + 9);
+    ck_assert_uint_eq(snapshot_file_bytes(SNAPSHOT_CHUNK_BYTES),
+                      snapshot_chunk_offset(1));
 }
 END_TEST
 
@@ -171,7 +173,7 @@ suite_format(void)
     tcase_add_test(t, a_record_is_as_in_the_manual);
     tcase_add_test(t, append_entries_are_as_in_the_manual);
     tcase_add_test(t, meta_and_boot_come_back_and_are_checked);
-    tcase_add_test(t, an_image_head_comes_back_and_chunks_cannot_change_places);
+    tcase_add_test(t, an_snapshot_head_comes_back_and_chunks_cannot_change_places);
     suite_add_tcase(s, t);
     return s;
 }

@@ -15,15 +15,15 @@ g1_stale_append(void)
 {
     struct lone l;
     struct raft_append_entries_result m;
-    uint64_t stamp;
+    uint64_t timestamp;
     lone_start(&l);
     lone_follow(&l, 5, 3);
     lone_append(&l, 3, 3, 2, 1, 0, 0, 0);
     ck_assert_int_eq(
         rlog_wire_get_append_result(blob_slice(l.sent[RLOG_FRAME_APPEND_RESULT]), &m,
-                                    &stamp, &(uint8_t){0}),
+                                    &timestamp, &(uint8_t){0}),
         ST_OK);
-    bool ok = m.rejected == 0 && m.last_log_index == 0 && m.term == 5 && stamp == 0;
+    bool ok = m.rejected == 0 && m.last_log_index == 0 && m.term == 5 && timestamp == 0;
     lone_end(&l);
     return ok;
 }
@@ -167,7 +167,7 @@ g6_below_log(void)
 {
     struct lone l;
     struct raft_append_entries_result m;
-    uint64_t stamp;
+    uint64_t timestamp;
     lone_start(&l);
     l.entry_bytes = 30000;
     lone_follow(&l, 2, 1000);
@@ -183,7 +183,7 @@ g6_below_log(void)
     bool ok = rig_status(l.n).last_index == 1000 && l.n->fatal == ST_OK;
     ck_assert_int_eq(
         rlog_wire_get_append_result(blob_slice(l.sent[RLOG_FRAME_APPEND_RESULT]), &m,
-                                    &stamp, &(uint8_t){0}),
+                                    &timestamp, &(uint8_t){0}),
         ST_OK);
     ok = ok && m.rejected == 0 && m.last_log_index == 900;
     lone_end(&l);
@@ -307,7 +307,7 @@ g12_repeated_install(void)
         rig_run(rig, i % 20 == 0);
     }
     rig_run(rig, 300);
-    leader->image_bytes = 5000000;
+    leader->snapshot_bytes = 5000000;
     rig_snapshot(rig, leader);
     rig_run(rig, 5);
     rig->nodes[id].is_disk_stopped = true;

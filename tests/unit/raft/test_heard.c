@@ -1,4 +1,4 @@
-/* rlog_hear_commit(): a commit index that comes beside the log's own frames. */
+/* rlog_learn_commit(): a commit index that comes beside the log's own frames. */
 #include "tests/unit/raft/scenario.h"
 #include "tests/unit/raft/suites.h"
 
@@ -25,7 +25,8 @@ static uint64_t
 hear(uint64_t leader, uint64_t term, uint64_t index)
 {
     unsigned results = l.sent_count[RLOG_FRAME_APPEND_RESULT];
-    rlog_hear_commit(l.n->r, &(struct rlog_commit){leader, term, index}, l.rig->now_ms);
+    rlog_learn_commit(l.n->r, &(struct rlog_commit){leader, term, index},
+                      l.rig->now_ms);
     ck_assert_uint_eq(l.sent_count[RLOG_FRAME_APPEND_RESULT], results);
     return l.n->applied;
 }

@@ -51,8 +51,7 @@ static void
 tell_position(struct lone *l, uint64_t peer, uint64_t index, uint64_t term)
 {
     struct bytes body = {0};
-    struct rlog_position p = {
-        .last_term = term, .last_index = index, .is_answer = true};
+    struct rlog_position p = {.last_term = term, .last_index = index, .is_reply = true};
     rlog_wire_put_position(&body, &p);
     ck_assert_int_eq(rig_inject(l->n, peer, RLOG_FRAME_POSITION, &body), ST_OK);
     bytes_fini(&body);
@@ -65,7 +64,7 @@ gate_keeps_out(void)
     struct bytes body = {0};
     struct raft_timeout_now now = {.term = 4, .last_log_index = 5, .last_log_term = 2};
     crashed_start(&l);
-    bool ok = rig_status(l.n).is_gated;
+    bool ok = rig_status(l.n).is_recovering;
     rig_run(l.rig, 5000);
     ok = ok && rig_status(l.n).role == RLOG_FOLLOWER; /* it does not stand */
     ask_vote(&l, 9, 50, 8);
@@ -94,15 +93,15 @@ gate_needs_own_term(void)
     /* A new leader that has committed nothing of its own yet. */
     lone_append(&l, 2, 7, 5, 2, 0, 3, 0);
     memdisk_deliver(&l.n->disk, l.n->r, l.rig->now_ms);
-    bool ok = rig_status(l.n).is_gated;
+    bool ok = rig_status(l.n).is_recovering;
     tell_position(&l, 2, 6, 7);
     lone_append(&l, 2, 7, 5, 2, 1, 3, 0);
-    lone_append(&l, 2, 7, 6, 7, 0, 6, 0); /* its own entry is committed */
-    ok = ok && rig_status(l.n).is_gated;  /* but not synced here */
+    lone_append(&l, 2, 7, 6, 7, 0, 6, 0);     /* its own entry is committed */
+    ok = ok && rig_status(l.n).is_recovering; /* but not synced here */
     memdisk_write(&l.n->disk, l.n->r, l.rig->now_ms);
-    ok = ok && rig_status(l.n).is_gated;
+    ok = ok && rig_status(l.n).is_recovering;
     memdisk_sync(&l.n->disk, l.n->r, l.rig->now_ms);
-    ok = ok && !rig_status(l.n).is_gated && l.n->disk.gates_opened == 1;
+    ok = ok && !rig_status(l.n).is_recovering && l.n->disk.gates_opened == 1;
     lone_end(&l);
     return ok;
 }
@@ -122,12 +121,12 @@ gate_needs_what_was_lost(void)
     bool ok = rig_status(l.n).term == 2 && l.n->disk.term == 2;
     tell_position(&l, 2, 9, 2);
     lone_append(&l, 2, 2, 5, 2, 0, 5, 0); /* committed, synced, of its own term */
-    ok = ok && rig_status(l.n).is_gated;
+    ok = ok && rig_status(l.n).is_recovering;
     lone_append(&l, 2, 2, 5, 2, 4, 8, 0);
     memdisk_deliver(&l.n->disk, l.n->r, l.rig->now_ms);
-    ok = ok && rig_status(l.n).is_gated;
+    ok = ok && rig_status(l.n).is_recovering;
     lone_append(&l, 2, 2, 9, 2, 0, 9, 0);
-    ok = ok && !rig_status(l.n).is_gated;
+    ok = ok && !rig_status(l.n).is_recovering;
     lone_end(&l);
     return ok;
 }
@@ -146,16 +145,16 @@ START_TEST(a_new_leader_says_anew_how_far_it_is)
     tell_position(&l, 2, 900, 2);
     lone_append(&l, 2, 2, 5, 2, 1, 5, 0);
     memdisk_deliver(&l.n->disk, l.n->r, l.rig->now_ms);
-    ck_assert(rig_status(l.n).is_gated);
-    unsigned told = l.sent_count[RLOG_FRAME_POSITION];
+    ck_assert(rig_status(l.n).is_recovering);
+    unsigned reported = l.sent_count[RLOG_FRAME_POSITION];
     lone_append(&l, 3, 4, 6, 2, 1, 5, 0);
     memdisk_deliver(&l.n->disk, l.n->r, l.rig->now_ms);
     rig_run(l.rig, 200);
-    ck_assert_uint_gt(l.sent_count[RLOG_FRAME_POSITION], told); /* it is asked */
-    ck_assert(rig_status(l.n).is_gated);
+    ck_assert_uint_gt(l.sent_count[RLOG_FRAME_POSITION], reported); /* it is asked */
+    ck_assert(rig_status(l.n).is_recovering);
     tell_position(&l, 3, 7, 4);
     lone_append(&l, 3, 4, 7, 4, 0, 7, 0);
-    ck_assert(!rig_status(l.n).is_gated);
+    ck_assert(!rig_status(l.n).is_recovering);
     lone_end(&l);
 }
 END_TEST
@@ -197,7 +196,7 @@ START_TEST(a_leader_that_fell_silent_does_not_keep_it_from_voting)
     ck_assert(!granted(&l)); /* there is a leader */
     lone_append(&l, 2, 8, 5, 2, 0, 3, 0);
     rig_run(l.rig, 2500);
-    ck_assert(rig_status(l.n).is_gated);
+    ck_assert(rig_status(l.n).is_recovering);
     ask_vote(&l, 9, 4, 2);
     ck_assert(!granted(&l)); /* not as good as the best */
     ask_vote(&l, 10, 9, 2);
@@ -207,7 +206,7 @@ START_TEST(a_leader_that_fell_silent_does_not_keep_it_from_voting)
 END_TEST
 
 static bool
-whole_cluster_crash(void)
+complete_cluster_crash(void)
 {
     struct rig *rig = rig_new(3);
     uint64_t index = 0;
@@ -229,7 +228,7 @@ whole_cluster_crash(void)
     if (ok) {
         rig_converge(rig, index, 3000);
         for (unsigned i = 1; i <= 3; i++)
-            ok = ok && !rig_status(&rig->nodes[i]).is_gated;
+            ok = ok && !rig_status(&rig->nodes[i]).is_recovering;
     }
     rig_free(rig);
     return ok;
@@ -237,7 +236,7 @@ whole_cluster_crash(void)
 
 START_TEST(a_power_cut_of_all_recovers_at_once_with_the_best_log)
 {
-    scenario_check(whole_cluster_crash, BROKEN_GATE_RELAX);
+    scenario_check(complete_cluster_crash, BROKEN_GATE_RELAX);
 }
 END_TEST
 
@@ -246,12 +245,12 @@ START_TEST(grace_ends_it_when_no_leader_is_heard)
     struct lone l;
     crashed_start(&l);
     rig_run(l.rig, 29000);
-    ck_assert(rig_status(l.n).is_gated);
+    ck_assert(rig_status(l.n).is_recovering);
     lone_append(&l, 2, 4, 5, 2, 0, 0, 0); /* a leader: it begins again */
     rig_run(l.rig, 29000);
-    ck_assert(rig_status(l.n).is_gated);
+    ck_assert(rig_status(l.n).is_recovering);
     rig_run(l.rig, 2000);
-    ck_assert(!rig_status(l.n).is_gated);
+    ck_assert(!rig_status(l.n).is_recovering);
     rig_run(l.rig, 3000);
     ck_assert_int_eq(rig_status(l.n).role, RLOG_CANDIDATE);
     lone_end(&l);
@@ -271,7 +270,7 @@ follower_comes_back(bool is_blank)
     struct rig_node *leader = rig_leader(rig, 5000);
     struct rig_node *n = &rig->nodes[leader->id % 3 + 1];
     uint64_t term = leader->term;
-    uint64_t gated_ms = 0;
+    uint64_t recovering_ms = 0;
     for (int i = 0; i < 2000; i++) {
         ck_assert_int_eq(rig_submit(leader, 100, false, &index), ST_OK);
         rig_run(rig, 1);
@@ -283,15 +282,15 @@ follower_comes_back(bool is_blank)
             n->is_rejoining = is_blank;
         }
         if (i == 132) {
-            ck_assert(rig_status(n).is_gated);
+            ck_assert(rig_status(n).is_recovering);
             rig_stop(rig, n->id, !is_blank, true);
         }
         if (i == 130 || i == 140)
             ck_assert_int_eq(rig_start(rig, n->id, !is_blank), ST_OK);
-        gated_ms += n->r != NULL && rig_status(n).is_gated;
+        recovering_ms += n->r != NULL && rig_status(n).is_recovering;
     }
     bool ok = leader->role == RLOG_LEADER && leader->term == term &&
-              !rig_status(n).is_gated && gated_ms > 0 && gated_ms < 500;
+              !rig_status(n).is_recovering && recovering_ms > 0 && recovering_ms < 500;
     if (ok)
         rig_converge(rig, index, 3000);
     rig_free(rig);
@@ -345,16 +344,16 @@ START_TEST(a_crashed_stand_by_votes_for_the_one_that_made_it_a_voter)
     ck_assert_int_eq(rlog_change_members(leader->r, &members, &index), ST_OK);
     rig_converge(rig, index, 3000);
     rig_run(rig, 2000);
-    ck_assert(!rig_status(leader).peers[0].is_gated);
+    ck_assert(!rig_status(leader).peers[0].is_recovering);
     rig_stop(rig, 2, false, true);
     rig->watch = drop_positions;
     ck_assert_int_eq(rig_start(rig, 2, false), ST_OK);
     rig_run(rig, 2000);
     ck_assert(rig_status(leader).peers[0].is_connected);
-    ck_assert(rig_status(leader).peers[0].is_gated); /* for all that is known */
+    ck_assert(rig_status(leader).peers[0].is_recovering); /* for all that is known */
     rig->watch = NULL;
     rig_run(rig, 2000); /* it is said again */
-    ck_assert(!rig_status(leader).peers[0].is_gated);
+    ck_assert(!rig_status(leader).peers[0].is_recovering);
     rig_cut(rig, 2, true);
     members.members[1].is_voter = true;
     ck_assert_int_eq(rlog_change_members(leader->r, &members, &index), ST_OK);
@@ -364,7 +363,7 @@ START_TEST(a_crashed_stand_by_votes_for_the_one_that_made_it_a_voter)
     ck_assert_int_eq(rig_start(rig, 2, true), ST_OK);
     rig_cut(rig, 2, false);
     rig_run(rig, 1);
-    ck_assert(rig_status(&rig->nodes[2]).is_gated);
+    ck_assert(rig_status(&rig->nodes[2]).is_recovering);
     ck_assert_ptr_eq(rig_leader(rig, 10000), leader);
     rig_converge(rig, index, 3000);
     rig_free(rig);

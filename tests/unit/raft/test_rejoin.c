@@ -57,8 +57,8 @@ votes_for(struct lone *l, uint64_t term, uint64_t last_index, uint64_t last_term
     bytes_fini(&body);
     if (l->sent_count[RLOG_FRAME_VOTE_RESULT] == before)
         return false;
-    struct slice answer = blob_slice(l->sent[RLOG_FRAME_VOTE_RESULT]);
-    return rlog_wire_get_vote_result(answer, &result) == ST_OK && result.vote_granted;
+    struct slice reply = blob_slice(l->sent[RLOG_FRAME_VOTE_RESULT]);
+    return rlog_wire_get_vote_result(reply, &result) == ST_OK && result.vote_granted;
 }
 
 static void
@@ -95,7 +95,7 @@ START_TEST(it_keeps_its_term)
     blank_start(&l);
     ck_assert_uint_eq(l.n->disk.term, 2);
     ck_assert_uint_eq(rig_status(l.n).term, 2);
-    ck_assert(rig_status(l.n).is_gated && rig_status(l.n).is_rejoining);
+    ck_assert(rig_status(l.n).is_recovering && rig_status(l.n).is_rejoining);
     lone_end(&l);
 }
 END_TEST
@@ -109,7 +109,7 @@ strict_gate(void)
     tell_position(&l, 3, 4, 3);
     bool ok = !votes_for(&l, 5, 9, 3); /* all logs are seen */
     rig_run(l.rig, 70000);             /* and grace is long over */
-    ok = ok && rig_status(l.n).is_gated && rig_status(l.n).role == RLOG_FOLLOWER;
+    ok = ok && rig_status(l.n).is_recovering && rig_status(l.n).role == RLOG_FOLLOWER;
     ok = ok && !votes_for(&l, 9, 9, 3);
     lone_end(&l);
     return ok;
@@ -127,15 +127,15 @@ START_TEST(its_gate_opens_at_a_synced_commit_of_a_leaders_own_term)
     partial_start(&l);
     lone_append(&l, 2, 4, 4, 3, 0, 4, 0); /* a new leader, nothing of its own yet */
     memdisk_deliver(&l.n->disk, l.n->r, l.rig->now_ms);
-    ck_assert(rig_status(l.n).is_gated);
+    ck_assert(rig_status(l.n).is_recovering);
     tell_position(&l, 2, 5, 4);
     lone_append(&l, 2, 4, 4, 3, 1, 5, 0);
-    ck_assert(rig_status(l.n).is_gated);
+    ck_assert(rig_status(l.n).is_recovering);
     memdisk_write(&l.n->disk, l.n->r, l.rig->now_ms);
-    ck_assert(rig_status(l.n).is_gated);
+    ck_assert(rig_status(l.n).is_recovering);
     ck_assert_uint_eq(l.n->disk.gates_opened, 0);
     memdisk_sync(&l.n->disk, l.n->r, l.rig->now_ms);
-    ck_assert(!rig_status(l.n).is_gated && !rig_status(l.n).is_rejoining);
+    ck_assert(!rig_status(l.n).is_recovering && !rig_status(l.n).is_rejoining);
     ck_assert_uint_eq(l.n->disk.gates_opened, 1);
     ck_assert(votes_for(&l, 9, 9, 4));
     lone_end(&l);
@@ -207,7 +207,7 @@ START_TEST(any_node_rejoins_and_has_all_again)
         index = submit_some(leader, 5);
         rig_converge(rig, index, 9000);
         rig_run(rig, 300);
-        ck_assert(!rig_status(&rig->nodes[id]).is_gated);
+        ck_assert(!rig_status(&rig->nodes[id]).is_recovering);
         ck_assert_uint_eq(rig->nodes[id].restores, _i == 1 ? 1 : 0);
         /* A whole member again: it makes a majority. */
         rig->nodes[id].is_rejoining = false;
@@ -303,9 +303,9 @@ sent_behind(struct lone *l)
 {
     static struct rlog_entry entries[RLOG_WIRE_ENTRIES_MAX];
     struct raft_append_entries m;
-    uint64_t stamp_ms;
+    uint64_t timestamp_ms;
     ck_assert_int_eq(
-        rlog_wire_get_append(l->sent[RLOG_FRAME_APPEND], &m, &stamp_ms, entries),
+        rlog_wire_get_append(l->sent[RLOG_FRAME_APPEND], &m, &timestamp_ms, entries),
         ST_OK);
     return m.prev_log_index;
 }
@@ -345,16 +345,17 @@ END_TEST
 
 /* What it lost may have replaced older entries, so that its log is as long as before.
  */
-START_TEST(a_peer_that_is_gated_is_counted_anew_once_for_each_link)
+START_TEST(a_peer_that_is_recovering_is_counted_anew_once_for_each_link)
 {
     struct lone l;
     struct bytes body = {0};
-    struct rlog_position gated = {.last_term = 1, .last_index = 15, .is_gated = true};
+    struct rlog_position recovering = {
+        .last_term = 1, .last_index = 15, .is_recovering = true};
     lone_start(&l);
     uint64_t term = lone_lead(&l);
     for (int i = 0; i < 20; i++)
         ck_assert_int_eq(rig_submit(l.n, 10, false, NULL), ST_OK);
-    rlog_wire_put_position(&body, &gated);
+    rlog_wire_put_position(&body, &recovering);
     for (int round = 0; round < 2; round++) {
         lone_result(&l, 2, term, 0, 10);
         ck_assert_uint_eq(match_of(&l, 2), 10);
@@ -416,7 +417,7 @@ suite_rejoin(void)
     tcase_add_test(t, two_at_once_elect_nobody);
     tcase_add_test(t, an_install_under_way_is_not_cancelled_when_the_log_is_closed);
     tcase_add_test(t, a_leader_counts_anew_what_a_peer_has_that_lost_something);
-    tcase_add_test(t, a_peer_that_is_gated_is_counted_anew_once_for_each_link);
+    tcase_add_test(t, a_peer_that_is_recovering_is_counted_anew_once_for_each_link);
     tcase_add_test(t, restarts_and_broken_links_cost_no_term);
     suite_add_tcase(s, t);
     return s;

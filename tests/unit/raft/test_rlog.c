@@ -258,7 +258,7 @@ START_TEST(a_follower_far_behind_gets_the_snapshot_in_chunks)
     uint64_t index;
     rig_stop(rig, id, false, true);
     fill(rig, leader, 1500, 40000);
-    leader->image_bytes = 5000000;
+    leader->snapshot_bytes = 5000000;
     rig_snapshot(rig, leader);
     rig_run(rig, 5);
     ck_assert_int_eq(rig_start(rig, id, false), ST_OK);
@@ -279,7 +279,7 @@ START_TEST(a_snapshot_transfer_goes_on_after_a_reconnect)
     uint64_t index;
     rig_stop(rig, id, false, true);
     fill(rig, leader, 1500, 40000);
-    leader->image_bytes = 20000000;
+    leader->snapshot_bytes = 20000000;
     rig_snapshot(rig, leader);
     rig_run(rig, 5);
     rig->delay_ms = 3;
@@ -313,7 +313,7 @@ START_TEST(a_newer_snapshot_during_a_transfer_does_not_stop_it)
     uint64_t index;
     rig_stop(rig, id, false, true);
     fill(rig, leader, 1500, 40000);
-    leader->image_bytes = 20000000;
+    leader->snapshot_bytes = 20000000;
     rig_snapshot(rig, leader);
     rig_run(rig, 5);
     rig->delay_ms = 3;

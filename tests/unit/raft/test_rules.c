@@ -51,12 +51,12 @@ static uint64_t
 acked(struct lone *l)
 {
     struct raft_append_entries_result m;
-    uint64_t stamp;
+    uint64_t timestamp;
     if (l->sent[RLOG_FRAME_APPEND_RESULT] == NULL)
         return 0;
     ck_assert_int_eq(
         rlog_wire_get_append_result(blob_slice(l->sent[RLOG_FRAME_APPEND_RESULT]), &m,
-                                    &stamp, &(uint8_t){0}),
+                                    &timestamp, &(uint8_t){0}),
         ST_OK);
     return m.rejected == 0 ? m.last_log_index : 0;
 }
@@ -164,11 +164,11 @@ static bool
 watch_rejections(struct rig *rig, struct rig_frame *f)
 {
     struct raft_append_entries_result m;
-    uint64_t stamp;
+    uint64_t timestamp;
     (void)rig;
     if (f->kind == RLOG_FRAME_APPEND_RESULT &&
-        rlog_wire_get_append_result(blob_slice(f->body), &m, &stamp, &(uint8_t){0}) ==
-            ST_OK)
+        rlog_wire_get_append_result(blob_slice(f->body), &m, &timestamp,
+                                    &(uint8_t){0}) == ST_OK)
         rejections += m.rejected != 0;
     return true;
 }

@@ -6,7 +6,7 @@
 #include "tests/unit/raft/rig.h"
 #include "tests/unit/raft/suites.h"
 
-#define IMAGE_BYTES 20000000u
+#define SNAPSHOT_BYTES 20000000u
 
 static struct rig *
 started(void)
@@ -19,7 +19,7 @@ started(void)
 
 /* A follower is stopped, and is started again when the log begins after its end. */
 static struct rig_node *
-left_behind(struct rig *rig, struct rig_node *leader)
+dropped(struct rig *rig, struct rig_node *leader)
 {
     struct rig_node *n = &rig->nodes[leader->id % 3 + 1];
     rig_stop(rig, n->id, false, true);
@@ -29,7 +29,7 @@ left_behind(struct rig *rig, struct rig_node *leader)
             rig_run(rig, 1);
     }
     rig_converge(rig, 0, 1000);
-    leader->image_bytes = IMAGE_BYTES;
+    leader->snapshot_bytes = SNAPSHOT_BYTES;
     rig_snapshot(rig, leader);
     rig_run(rig, 5);
     return n;
@@ -59,7 +59,7 @@ START_TEST(nothing_is_applied_while_a_snapshot_is_restored_and_nobody_is_elected
 {
     struct rig *rig = started();
     struct rig_node *leader = rig_leader(rig, 5000);
-    struct rig_node *n = left_behind(rig, leader);
+    struct rig_node *n = dropped(rig, leader);
     uint64_t term = leader->term;
     uint64_t index;
     n->is_slow_restore = true;
@@ -89,7 +89,7 @@ START_TEST(a_node_that_stops_while_it_restores_starts_with_the_new_snapshot)
 {
     struct rig *rig = started();
     struct rig_node *leader = rig_leader(rig, 5000);
-    struct rig_node *n = left_behind(rig, leader);
+    struct rig_node *n = dropped(rig, leader);
     uint64_t index;
     n->is_slow_restore = true;
     ck_assert_int_eq(rig_start(rig, n->id, false), ST_OK);
@@ -110,7 +110,7 @@ END_TEST
 START_TEST(a_restore_that_fails_is_the_end)
 {
     struct rig *rig = started();
-    struct rig_node *n = left_behind(rig, rig_leader(rig, 5000));
+    struct rig_node *n = dropped(rig, rig_leader(rig, 5000));
     n->is_slow_restore = true;
     ck_assert_int_eq(rig_start(rig, n->id, false), ST_OK);
     for (int i = 0; i < 3000 && n->restores == 0; i++)
@@ -124,9 +124,9 @@ END_TEST
 START_TEST(a_snapshot_is_sent_no_faster_than_its_rate)
 {
     struct rig *rig = started();
-    struct rig_node *n = left_behind(rig, rig_leader(rig, 5000));
-    uint64_t least_ms =
-        (uint64_t)(IMAGE_BYTES - 2 * LIMIT_SNAPSHOT_CHUNK) * 1000 / LIMIT_SNAPSHOT_RATE;
+    struct rig_node *n = dropped(rig, rig_leader(rig, 5000));
+    uint64_t min_ms = (uint64_t)(SNAPSHOT_BYTES - 2 * LIMIT_SNAPSHOT_CHUNK) * 1000 /
+                      LIMIT_SNAPSHOT_RATE;
     uint64_t begin_ms = rig->now_ms;
     uint64_t chunks = 0;
     ck_assert_int_eq(rig_start(rig, n->id, false), ST_OK);
@@ -137,8 +137,8 @@ START_TEST(a_snapshot_is_sent_no_faster_than_its_rate)
         chunks = now;
     }
     ck_assert_uint_eq(n->restores, 1);
-    ck_assert_uint_ge(rig->now_ms - begin_ms, least_ms);
-    ck_assert_uint_le(rig->now_ms - begin_ms, least_ms + least_ms / 4 + 100);
+    ck_assert_uint_ge(rig->now_ms - begin_ms, min_ms);
+    ck_assert_uint_le(rig->now_ms - begin_ms, min_ms + min_ms / 4 + 100);
     rig_free(rig);
 }
 END_TEST

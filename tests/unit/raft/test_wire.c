@@ -37,11 +37,11 @@ an_append(uint32_t count)
 START_TEST(append_entries_come_back_and_refer_to_the_frame)
 {
     struct raft_append_entries m;
-    uint64_t stamp;
+    uint64_t timestamp;
     struct blob *b = an_append(4);
-    ck_assert_int_eq(rlog_wire_get_append(b, &m, &stamp, out), ST_OK);
+    ck_assert_int_eq(rlog_wire_get_append(b, &m, &timestamp, out), ST_OK);
     ck_assert(m.term == 9 && m.prev_log_index == 4 && m.prev_log_term == 3 &&
-              m.leader_commit == 5 && m.n_entries == 4 && stamp == 77);
+              m.leader_commit == 5 && m.n_entries == 4 && timestamp == 77);
     for (uint32_t i = 0; i < 4; i++) {
         ck_assert_uint_eq(out[i].index, 5 + i);
         ck_assert_uint_eq(out[i].term, 3 + i / 2);
@@ -57,13 +57,13 @@ END_TEST
 START_TEST(a_frame_of_any_other_length_is_refused)
 {
     struct raft_append_entries m;
-    uint64_t stamp;
+    uint64_t timestamp;
     struct blob *b = an_append(4);
     for (uint32_t size = 0; size <= b->size + 9; size++) {
         struct blob *c = blob_new(size);
         memset(c->data, 0, size);
         memcpy(c->data, b->data, size < b->size ? size : b->size);
-        ck_assert_int_eq(rlog_wire_get_append(c, &m, &stamp, out),
+        ck_assert_int_eq(rlog_wire_get_append(c, &m, &timestamp, out),
                          size == b->size ? ST_OK : ST_INVALID);
         blob_put(c);
     }
@@ -75,14 +75,14 @@ END_TEST
 START_TEST(what_a_changed_byte_lets_through_is_still_sound)
 {
     struct raft_append_entries m;
-    uint64_t stamp;
+    uint64_t timestamp;
     struct blob *b = an_append(4);
     unsigned passed = 0;
     for (uint32_t at = 0; at < b->size; at++)
         for (unsigned change = 1; change < 256; change = change * 2 + 1) {
             struct blob *c = blob_copy(blob_slice(b));
             c->data[at] ^= (uint8_t)change;
-            if (rlog_wire_get_append(c, &m, &stamp, out) == ST_OK) {
+            if (rlog_wire_get_append(c, &m, &timestamp, out) == ST_OK) {
                 passed++;
                 ck_assert(m.term > 0 && m.term < RLOG_WIRE_INDEX_MAX);
                 ck_assert((m.prev_log_index == 0) == (m.prev_log_term == 0));
@@ -116,9 +116,9 @@ static enum status
 get_one(const struct bytes *body)
 {
     struct raft_append_entries m;
-    uint64_t stamp;
+    uint64_t timestamp;
     struct blob *b = blob_copy(slice_of(body->data, body->size));
-    enum status st = rlog_wire_get_append(b, &m, &stamp, out);
+    enum status st = rlog_wire_get_append(b, &m, &timestamp, out);
     blob_put(b);
     return st;
 }
@@ -152,18 +152,18 @@ END_TEST
 START_TEST(the_small_frames_come_back)
 {
     struct bytes b = {0};
-    uint64_t stamp;
+    uint64_t timestamp;
     uint8_t disk;
     struct raft_append_entries_result ar = {2, 7, 0, 90, 1, 2}, ar2;
     rlog_wire_put_append_result(&b, &ar, 55, RLOG_WIRE_SLOW);
     ck_assert_int_eq(
-        rlog_wire_get_append_result(slice_of(b.data, b.size), &ar2, &stamp, &disk),
+        rlog_wire_get_append_result(slice_of(b.data, b.size), &ar2, &timestamp, &disk),
         ST_OK);
     ck_assert(ar2.term == 7 && ar2.last_log_index == 90 && ar2.features == 1 &&
-              ar2.capacity == 2 && stamp == 55 && disk == RLOG_WIRE_SLOW);
+              ar2.capacity == 2 && timestamp == 55 && disk == RLOG_WIRE_SLOW);
     b.data[1] = 4; /* not a flag */
     ck_assert_int_eq(
-        rlog_wire_get_append_result(slice_of(b.data, b.size), &ar2, &stamp, &disk),
+        rlog_wire_get_append_result(slice_of(b.data, b.size), &ar2, &timestamp, &disk),
         ST_INVALID);
     bytes_clear(&b);
     struct raft_request_vote v = {2, 7, 3, 90, 6, true, true}, v2;
@@ -186,12 +186,13 @@ START_TEST(the_small_frames_come_back)
     struct rlog_position p = {3, 90, true, false}, p2;
     rlog_wire_put_position(&b, &p);
     ck_assert_int_eq(rlog_wire_get_position(slice_of(b.data, b.size), &p2), ST_OK);
-    ck_assert(p2.last_term == 3 && p2.last_index == 90 && p2.is_gated && !p2.is_answer);
+    ck_assert(p2.last_term == 3 && p2.last_index == 90 && p2.is_recovering &&
+              !p2.is_reply);
     bytes_clear(&b);
     struct rlog_snapshot_ack a = {90, 3, 1 << 20, RLOG_SNAPSHOT_DONE}, a2;
     rlog_wire_put_snapshot_ack(&b, &a);
     ck_assert_int_eq(rlog_wire_get_snapshot_ack(slice_of(b.data, b.size), &a2), ST_OK);
-    ck_assert(a2.index == 90 && a2.next == 1 << 20 && a2.answer == RLOG_SNAPSHOT_DONE);
+    ck_assert(a2.index == 90 && a2.next == 1 << 20 && a2.reply == RLOG_SNAPSHOT_DONE);
     bytes_fini(&b);
 }
 END_TEST
@@ -201,7 +202,7 @@ START_TEST(snapshot_frames_come_back_and_are_checked)
     struct bytes b = {0};
     struct rlog_snapshot_meta m = {.index = 90,
                                    .term = 3,
-                                   .chain = 1234567,
+                                   .applied_hash = 1234567,
                                    .members_index = 1,
                                    .size_bytes = 99999,
                                    .crc = 42};
@@ -210,8 +211,9 @@ START_TEST(snapshot_frames_come_back_and_are_checked)
     rig_members(3, &m.members);
     rlog_wire_put_offer(&b, 7, &m);
     ck_assert_int_eq(rlog_wire_get_offer(slice_of(b.data, b.size), &term, &m2), ST_OK);
-    ck_assert(term == 7 && m2.index == 90 && m2.chain == 1234567 && m2.crc == 42 &&
-              m2.size_bytes == 99999 && rlog_members_equal(&m.members, &m2.members));
+    ck_assert(term == 7 && m2.index == 90 && m2.applied_hash == 1234567 &&
+              m2.crc == 42 && m2.size_bytes == 99999 &&
+              rlog_members_equal(&m.members, &m2.members));
     for (size_t size = 0; size < b.size; size++)
         ck_assert_int_eq(rlog_wire_get_offer(slice_of(b.data, size), &term, &m2),
                          ST_INVALID);

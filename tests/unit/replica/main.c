@@ -10,8 +10,8 @@ main(void)
     record_decode_always();
     SRunner *runner = srunner_create(replica_suite());
     srunner_add_suite(runner, replica_disk_suite());
-    srunner_add_suite(runner, agreement_suite());
-    srunner_add_suite(runner, timekeeper_suite());
+    srunner_add_suite(runner, consistency_suite());
+    srunner_add_suite(runner, cluster_clock_suite());
     srunner_add_suite(runner, archiving_suite());
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);

@@ -4,10 +4,10 @@
 
 #include <check.h>
 
-Suite *agreement_suite(void);
+Suite *consistency_suite(void);
 Suite *archiving_suite(void);
 Suite *replica_disk_suite(void);
 Suite *replica_suite(void);
-Suite *timekeeper_suite(void);
+Suite *cluster_clock_suite(void);
 
 #endif

@@ -14,7 +14,7 @@
 
 struct worker {
     struct memfiles files;
-    struct keeper *keeper;
+    struct archive_store *store;
     struct mailbox jobs;
     struct mailbox done;
     bool is_stuck;
@@ -29,8 +29,8 @@ static bool may_be_damaged;
 static void
 put(void *box, struct archive_job *job)
 {
-    struct mail_chain chain = {0};
-    mail_chain_add(&chain, &job->mail);
+    struct mail_list chain = {0};
+    mail_list_add(&chain, &job->mail);
     (void)mailbox_put(box, &chain);
 }
 
@@ -49,9 +49,10 @@ take(void *ctx, bool is_waiting)
         return NULL;
     for (struct mail *m = mailbox_take(&w->jobs), *next; m != NULL; m = next) {
         next = m->next;
-        keeper_handle(w->keeper, CONTAINER_OF(m, struct archive_job, mail), t.now_ms);
+        archive_store_handle(w->store, CONTAINER_OF(m, struct archive_job, mail),
+                             t.now_ms);
     }
-    (void)keeper_step(w->keeper, t.now_ms);
+    (void)archive_store_step(w->store, t.now_ms);
     return mailbox_take(&w->done);
 }
 
@@ -65,11 +66,12 @@ event_cb(void *ctx, const char *event, const char *fields)
 
 /* And its node anew. */
 static void
-start_keeper(struct one *n)
+start_store(struct one *n)
 {
     struct worker *w = &workers[n->id - 1];
     const struct archive_files files = memfiles_table(&w->files);
-    w->keeper = keeper_new(&files, &(struct keeper_callbacks){put, event_cb, &w->done});
+    w->store = archive_store_new(
+        &files, &(struct archive_store_callbacks){put, event_cb, &w->done});
     n->archive = (struct archive_worker){post, take, w, false};
     one_reopen(n);
 }
@@ -81,7 +83,7 @@ setup(void)
     memset(workers, 0, sizeof workers);
     may_be_damaged = false;
     for (int i = 0; i < NODES; i++)
-        start_keeper(&t.nodes[i]);
+        start_store(&t.nodes[i]);
     leader = three_leader(&t);
     leaders = &workers[leader->id - 1];
 }
@@ -91,7 +93,7 @@ teardown(void)
 {
     three_end(&t);
     for (struct worker *w = workers; w < workers + NODES; w++) {
-        keeper_free(w->keeper);
+        archive_store_free(w->store);
         archive_jobs_free(mailbox_take(&w->jobs));
         archive_jobs_free(mailbox_take(&w->done));
         memfiles_clear(&w->files);
@@ -120,11 +122,11 @@ publish(int count)
     record_publish_set_body(&p, slice_from_text(""), slice_of(body, sizeof body));
     p.fields.received_ms = broker_cluster_time_ms(b);
     while (count-- > 0)
-        fanout_publish(b, part_of(topic()), NULL, &p, &labels);
+        fanout_publish(b, leader_queue_of(topic()), NULL, &p, &labels);
 }
 
 static void
-assert_all_whole(void)
+assert_all_complete(void)
 {
     for (int i = 0; i < NODES; i++)
         ck_assert_pstr_eq(
@@ -140,10 +142,10 @@ snapshot_index(void)
     return status.log.snapshot_index;
 }
 
-START_TEST(without_topics_the_keeper_gets_no_job)
+START_TEST(without_topics_the_store_gets_no_job)
 {
     leaders->is_stuck = true;
-    replica_want_image(leader->replica, 1);
+    replica_request_snapshot(leader->replica, 1);
     three_run(&t, 2000);
     ck_assert_uint_gt(snapshot_index(), 0);
     ck_assert_ptr_null(mailbox_take(&leaders->jobs));
@@ -154,7 +156,7 @@ START_TEST(files_follow_the_commit_and_not_the_leaders_state)
 {
     publish(3);
     three_run(&t, 2000);
-    assert_all_whole();
+    assert_all_complete();
     uint64_t before = topic_archive_bytes(topic()->topic);
     for (int i = 0; i < NODES; i++)
         t.nodes[i].has_failed = &t.nodes[i] != leader;
@@ -165,7 +167,7 @@ START_TEST(files_follow_the_commit_and_not_the_leaders_state)
     for (int i = 0; i < NODES; i++)
         t.nodes[i].has_failed = false;
     three_run(&t, 8000);
-    assert_all_whole();
+    assert_all_complete();
 }
 END_TEST
 
@@ -174,31 +176,31 @@ START_TEST(a_snapshot_waits_for_the_sync_of_the_archives)
     publish(3);
     three_run(&t, 200);
     leaders->is_stuck = true;
-    replica_want_image(leader->replica, 1);
+    replica_request_snapshot(leader->replica, 1);
     three_run(&t, 2000);
     ck_assert_uint_eq(snapshot_index(), 0);
     leaders->is_stuck = false;
     while (snapshot_index() == 0)
         three_run(&t, 1);
     memfiles_power_cut(&leaders->files, 1);
-    assert_all_whole();
+    assert_all_complete();
 }
 END_TEST
 
-START_TEST(P8_a_leader_takes_no_requests_while_too_much_waits_for_its_keeper)
+START_TEST(P8_a_leader_takes_no_requests_while_too_much_waits_for_its_store)
 {
     leaders->is_stuck = true;
     for (uint32_t i = 0; i < ARCHIVING_BUSY_BYTES / BODY_BYTES; i++) {
-        ck_assert(replica_takes_requests(leader->replica));
+        ck_assert(replica_accepts_requests(leader->replica));
         publish(1);
         three_run(&t, 2);
     }
     three_run(&t, 200);
-    ck_assert(!replica_takes_requests(leader->replica));
+    ck_assert(!replica_accepts_requests(leader->replica));
     leaders->is_stuck = false;
     three_run(&t, 2000);
-    ck_assert(replica_takes_requests(leader->replica));
-    assert_all_whole();
+    ck_assert(replica_accepts_requests(leader->replica));
+    assert_all_complete();
 }
 END_TEST
 
@@ -210,7 +212,7 @@ START_TEST(the_leader_drops_what_no_majority_has_room_for)
         three_run(&t, 4000);
         ck_assert_uint_eq(topic()->topic->count, i == 0 ? 7 : 3);
     }
-    assert_all_whole();
+    assert_all_complete();
 }
 END_TEST
 
@@ -220,14 +222,15 @@ START_TEST(a_follower_that_starts_from_a_snapshot_repairs_without_another_entry)
     struct memfiles *files = &workers[follower->id - 1].files;
     publish(3);
     three_run(&t, 2000);
-    replica_want_image(follower->replica, replica_state(follower->replica)->applied);
+    replica_request_snapshot(follower->replica,
+                             replica_state(follower->replica)->applied);
     three_run(&t, 2000);
     bytes_clear(memfiles_bytes(files, (struct segment_name){topic()->number, 0}));
-    keeper_free(workers[follower->id - 1].keeper);
+    archive_store_free(workers[follower->id - 1].store);
     may_be_damaged = true;
-    start_keeper(follower);
+    start_store(follower);
     three_run(&t, 5000);
-    assert_all_whole();
+    assert_all_complete();
 }
 END_TEST
 
@@ -243,7 +246,7 @@ START_TEST(the_others_are_needed_while_one_node_misses_segments)
         ck_assert_int_eq(archiving_needs(leader->replica, t.nodes[i].id), i != _i);
     workers[_i].files.total_bytes = total_bytes;
     three_run(&t, 20000);
-    assert_all_whole();
+    assert_all_complete();
     for (int i = 0; i < NODES; i++)
         ck_assert(!archiving_needs(leader->replica, t.nodes[i].id));
 }
@@ -265,13 +268,13 @@ START_TEST(a_leader_whose_archive_hangs_or_fails_hands_over_and_takes_snapshots)
     *is_broken = true;
     publish(3);
     three_run(&t, 200);
-    replica_want_image(leader->replica, 1);
+    replica_request_snapshot(leader->replica, 1);
     three_run(&t, 15000);
     ck_assert_ptr_ne(three_leader(&t), leader);
     ck_assert_uint_gt(snapshot_index(), 0);
     *is_broken = false;
     three_run(&t, 5000);
-    assert_all_whole();
+    assert_all_complete();
 }
 END_TEST
 
@@ -282,7 +285,7 @@ START_TEST(the_log_is_kept_while_no_majority_has_the_archives)
     *(_i == 0 ? &second->is_stuck : &second->files.fails_writes) = true;
     publish(3);
     three_run(&t, 200);
-    replica_want_image(leader->replica, 1);
+    replica_request_snapshot(leader->replica, 1);
     three_run(&t, 15000);
     ck_assert_uint_eq(snapshot_index(), 0);
 }
@@ -294,14 +297,14 @@ START_TEST(a_follower_whose_archive_hangs_goes_on_and_fetches_later)
     workers[follower].is_stuck = true;
     publish(1);
     three_run(&t, 7000);
-    for (uint32_t i = 0; i < ARCHIVING_MOST_BYTES / BODY_BYTES + 8; i++) {
+    for (uint32_t i = 0; i < ARCHIVING_MAX_BYTES / BODY_BYTES + 8; i++) {
         publish(1);
         three_run(&t, 2);
     }
-    ck_assert(replica_takes_requests(t.nodes[follower].replica));
+    ck_assert(replica_accepts_requests(t.nodes[follower].replica));
     workers[follower].is_stuck = false;
     three_run(&t, 5000);
-    assert_all_whole();
+    assert_all_complete();
 }
 END_TEST
 
@@ -311,7 +314,7 @@ START_TEST(nothing_is_dropped_for_files_that_are_away_while_the_disks_have_room)
     const uint64_t room_bytes = 2 * ARCHIVE_SEGMENT_BYTES;
     const struct archive_frame frame = {
         .type = ARCHIVE_FRAME_REPORT,
-        .report = {.room_bytes = room_bytes, .missing = 3}};
+        .report = {.capacity_bytes = room_bytes, .missing = 3}};
     const struct record_settings_set change = {
         .count = 1, .items = {{SETTING_ARCHIVE_MAX_BYTES, 2 * room_bytes}}};
     uint64_t batch;
@@ -333,7 +336,7 @@ START_TEST(nothing_is_dropped_for_files_that_are_away_while_the_disks_have_room)
                              ST_OK);
     blob_put(body);
     three_run(&t, 2000);
-    ck_assert_uint_eq(archiving_shed_bytes(leader->replica), 0);
+    ck_assert_uint_eq(archiving_trimmed_bytes(leader->replica), 0);
 }
 END_TEST
 
@@ -344,11 +347,11 @@ archiving_suite(void)
     TCase *tc = tcase_create("archiving");
     tcase_set_timeout(tc, 60);
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, without_topics_the_keeper_gets_no_job);
+    tcase_add_test(tc, without_topics_the_store_gets_no_job);
     tcase_add_test(tc, files_follow_the_commit_and_not_the_leaders_state);
     tcase_add_test(tc, a_snapshot_waits_for_the_sync_of_the_archives);
     tcase_add_test(tc,
-                   P8_a_leader_takes_no_requests_while_too_much_waits_for_its_keeper);
+                   P8_a_leader_takes_no_requests_while_too_much_waits_for_its_store);
     tcase_add_test(tc, the_leader_drops_what_no_majority_has_room_for);
     tcase_add_test(
         tc, a_follower_that_starts_from_a_snapshot_repairs_without_another_entry);

@@ -7,7 +7,7 @@
 #define HOUR_MS 3600000
 #define ABSENT  INT64_MIN /* a node that sends nothing */
 
-static struct timekeeper t;
+static struct cluster_clock t;
 static uint64_t now_ms;
 static const char *last_event;
 
@@ -16,29 +16,29 @@ static void
 start(uint32_t voter_count)
 {
     struct rlog_members members = {.count = 5};
-    t = (struct timekeeper){.id = 1};
+    t = (struct cluster_clock){.id = 1};
     now_ms = 1000;
     last_event = "";
     for (uint32_t i = 0; i < members.count; i++) {
         members.members[i] = (struct rlog_member){i + 1, i < voter_count, ""};
         if (i > 0)
-            timekeeper_up(&t, i + 1);
+            cluster_clock_up(&t, i + 1);
     }
-    timekeeper_set_voters(&t, &members);
+    cluster_clock_set_voters(&t, &members);
 }
 
 static void
 receive(
     uint64_t peer, uint64_t wall_ms, uint64_t time_ms, uint64_t term, bool is_leader)
 {
-    uint8_t body[TIMEKEEPER_FRAME_BYTES];
-    const struct timekeeper sender = {.wall = {wall_ms, now_ms},
-                                      .time = {time_ms, now_ms},
-                                      .term = term,
-                                      .is_leader = is_leader};
-    timekeeper_put(&sender, now_ms, body);
-    ck_assert_int_eq(timekeeper_hear(&t, peer, slice_of(body, sizeof body), now_ms),
-                     ST_OK);
+    uint8_t body[CLUSTER_CLOCK_FRAME_BYTES];
+    const struct cluster_clock sender = {.wall = {wall_ms, now_ms},
+                                         .time = {time_ms, now_ms},
+                                         .term = term,
+                                         .is_leader = is_leader};
+    cluster_clock_put(&sender, now_ms, body);
+    ck_assert_int_eq(
+        cluster_clock_receive(&t, peer, slice_of(body, sizeof body), now_ms), ST_OK);
 }
 
 /* Runs for duration_ms with the given offsets of the five clocks from the true time. */
@@ -51,7 +51,7 @@ run(uint64_t duration_ms, const int64_t skews_ms[5])
             if (skews_ms[i] != ABSENT)
                 receive(i + 1, T + now_ms + (uint64_t)skews_ms[i], 0, 0, false);
         struct clock_event event =
-            timekeeper_tick(&t, now_ms, T + now_ms + (uint64_t)skews_ms[0]);
+            cluster_clock_tick(&t, now_ms, T + now_ms + (uint64_t)skews_ms[0]);
         if (event.name != NULL)
             last_event = event.name;
     }
@@ -64,24 +64,24 @@ start_leader(uint32_t voter_count)
 {
     start(voter_count);
     run(100, CORRECT);
-    ck_assert_uint_eq(timekeeper_lead(&t, 1, 1, now_ms), T + now_ms);
+    ck_assert_uint_eq(cluster_clock_lead(&t, 1, 1, now_ms), T + now_ms);
 }
 
 static int64_t
 error_ms(void)
 {
-    return (int64_t)(timekeeper_time_ms(&t, now_ms) - (T + now_ms));
+    return (int64_t)(cluster_clock_time_ms(&t, now_ms) - (T + now_ms));
 }
 
 START_TEST(the_frame_has_the_documented_layout)
 {
-    static const uint8_t expected[TIMEKEEPER_FRAME_BYTES] = {
+    static const uint8_t expected[CLUSTER_CLOCK_FRAME_BYTES] = {
         1, 1, 0, 0, 0, 0, 0, 0, 8, 7, 6, 5, 4, 3, 0, 0,
         2, 1, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0};
-    uint8_t body[TIMEKEEPER_FRAME_BYTES];
-    t = (struct timekeeper){
+    uint8_t body[CLUSTER_CLOCK_FRAME_BYTES];
+    t = (struct cluster_clock){
         .wall = {0x030405060708, 5}, .time = {0x0102, 5}, .term = 9, .is_leader = true};
-    timekeeper_put(&t, 5, body);
+    cluster_clock_put(&t, 5, body);
     ck_assert_mem_eq(body, expected, sizeof body);
 }
 END_TEST
@@ -89,21 +89,21 @@ END_TEST
 START_TEST(a_malformed_frame_is_rejected)
 {
     static const size_t checked_bytes[] = {0, 1, 2, 3, 4, 7, 14, 15, 22, 23};
-    uint8_t body[TIMEKEEPER_FRAME_BYTES + 1] = {0};
+    uint8_t body[CLUSTER_CLOCK_FRAME_BYTES + 1] = {0};
     start_leader(3);
-    timekeeper_put(&t, now_ms, body);
+    cluster_clock_put(&t, now_ms, body);
     start(3);
     for (size_t i = 0; i < sizeof checked_bytes / sizeof checked_bytes[0]; i++) {
         body[checked_bytes[i]] ^= 2;
-        ck_assert_int_eq(
-            timekeeper_hear(&t, 2, slice_of(body, TIMEKEEPER_FRAME_BYTES), now_ms),
-            ST_INVALID);
+        ck_assert_int_eq(cluster_clock_receive(
+                             &t, 2, slice_of(body, CLUSTER_CLOCK_FRAME_BYTES), now_ms),
+                         ST_INVALID);
         body[checked_bytes[i]] ^= 2;
     }
-    ck_assert_uint_eq(timekeeper_time_ms(&t, now_ms), 0);
+    ck_assert_uint_eq(cluster_clock_time_ms(&t, now_ms), 0);
     for (size_t size = 0; size <= sizeof body; size++)
-        ck_assert_int_eq(timekeeper_hear(&t, 2, slice_of(body, size), now_ms),
-                         size == TIMEKEEPER_FRAME_BYTES ? ST_OK : ST_INVALID);
+        ck_assert_int_eq(cluster_clock_receive(&t, 2, slice_of(body, size), now_ms),
+                         size == CLUSTER_CLOCK_FRAME_BYTES ? ST_OK : ST_INVALID);
 }
 END_TEST
 
@@ -111,7 +111,7 @@ START_TEST(peers_beyond_the_limit_are_ignored)
 {
     start(3);
     for (uint64_t peer = 2; peer < 30; peer++) {
-        timekeeper_up(&t, peer);
+        cluster_clock_up(&t, peer);
         receive(peer, T, 0, 0, false);
     }
     ck_assert_uint_eq(t.count, RLOG_MEMBERS_MAX);
@@ -142,21 +142,21 @@ START_TEST(only_a_majority_of_the_voters_moves_cluster_time)
     start_leader(MAJORITIES[_i].voter_count);
     run(20000, MAJORITIES[_i].skews_ms);
     ck_assert_int_eq(error_ms(), MAJORITIES[_i].expected_ms);
-    ck_assert_int_eq(timekeeper_cluster_skew_ms(&t, now_ms), 0);
+    ck_assert_int_eq(cluster_clock_cluster_skew_ms(&t, now_ms), 0);
 }
 END_TEST
 
 START_TEST(a_small_step_is_immediate_and_a_large_one_must_last)
 {
     start_leader(1);
-    run(100, (const int64_t[5]){TIMEKEEPER_SKEW_MS});
-    ck_assert_int_eq(error_ms(), TIMEKEEPER_SKEW_MS);
-    run(TIMEKEEPER_CONFIRM_MS, (const int64_t[5]){HOUR_MS});
-    run(100, (const int64_t[5]){TIMEKEEPER_SKEW_MS});
-    run(TIMEKEEPER_CONFIRM_MS, (const int64_t[5]){HOUR_MS});
-    ck_assert_int_eq(error_ms(), TIMEKEEPER_SKEW_MS);
-    ck_assert_int_eq(timekeeper_cluster_skew_ms(&t, now_ms),
-                     TIMEKEEPER_SKEW_MS - HOUR_MS);
+    run(100, (const int64_t[5]){CLUSTER_CLOCK_SKEW_MS});
+    ck_assert_int_eq(error_ms(), CLUSTER_CLOCK_SKEW_MS);
+    run(CLUSTER_CLOCK_CONFIRM_MS, (const int64_t[5]){HOUR_MS});
+    run(100, (const int64_t[5]){CLUSTER_CLOCK_SKEW_MS});
+    run(CLUSTER_CLOCK_CONFIRM_MS, (const int64_t[5]){HOUR_MS});
+    ck_assert_int_eq(error_ms(), CLUSTER_CLOCK_SKEW_MS);
+    ck_assert_int_eq(cluster_clock_cluster_skew_ms(&t, now_ms),
+                     CLUSTER_CLOCK_SKEW_MS - HOUR_MS);
     run(100, (const int64_t[5]){HOUR_MS});
     ck_assert_int_eq(error_ms(), HOUR_MS);
     ck_assert_str_eq(last_event, "clock.stepped");
@@ -166,12 +166,12 @@ END_TEST
 START_TEST(cluster_time_runs_at_half_speed_while_it_is_ahead)
 {
     start_leader(1);
-    run(60000, (const int64_t[5]){-TIMEKEEPER_AHEAD_MS});
+    run(60000, (const int64_t[5]){-CLUSTER_CLOCK_AHEAD_MS});
     ck_assert_int_eq(error_ms(), 0);
-    run(TIMEKEEPER_CONFIRM_MS + 100, (const int64_t[5]){-1000});
+    run(CLUSTER_CLOCK_CONFIRM_MS + 100, (const int64_t[5]){-1000});
     ck_assert_str_eq(last_event, "clock.slowed");
     run(1000, (const int64_t[5]){-1000});
-    ck_assert_int_eq(timekeeper_cluster_skew_ms(&t, now_ms), 500);
+    ck_assert_int_eq(cluster_clock_cluster_skew_ms(&t, now_ms), 500);
     run(5000, (const int64_t[5]){-1000});
     ck_assert_int_eq(error_ms(), -1000);
     ck_assert_str_eq(last_event, "clock.resumed");
@@ -192,7 +192,7 @@ START_TEST(a_skewed_clock_is_reported_until_it_is_corrected)
 {
     start_leader(3);
     run(5000, (const int64_t[5]){-HOUR_MS});
-    ck_assert_int_eq(timekeeper_node_skew_ms(&t, now_ms), -HOUR_MS);
+    ck_assert_int_eq(cluster_clock_node_skew_ms(&t, now_ms), -HOUR_MS);
     ck_assert_str_eq(last_event, "clock.skewed");
     run(5000, CORRECT);
     ck_assert_str_eq(last_event, "clock.in_sync");
@@ -203,11 +203,11 @@ START_TEST(a_first_leader_waits_for_the_clocks_of_a_majority)
 {
     start(3);
     run(100, (const int64_t[5]){HOUR_MS, ABSENT, ABSENT});
-    ck_assert(!timekeeper_can_lead(&t, now_ms));
+    ck_assert(!cluster_clock_can_lead(&t, now_ms));
     run(100, (const int64_t[5]){HOUR_MS, 0, ABSENT});
-    ck_assert(timekeeper_can_lead(&t, now_ms));
-    ck_assert_uint_eq(timekeeper_lead(&t, 1, 1, now_ms), T + now_ms);
-    ck_assert_uint_eq(timekeeper_lead(&t, 2, T + HOUR_MS, now_ms), T + HOUR_MS);
+    ck_assert(cluster_clock_can_lead(&t, now_ms));
+    ck_assert_uint_eq(cluster_clock_lead(&t, 1, 1, now_ms), T + now_ms);
+    ck_assert_uint_eq(cluster_clock_lead(&t, 2, T + HOUR_MS, now_ms), T + HOUR_MS);
 }
 END_TEST
 
@@ -218,19 +218,19 @@ START_TEST(a_follower_takes_the_time_of_the_newest_term)
     receive(3, T, T + 5000, 6, true);  /* an older term */
     receive(3, T, T + 5000, 7, false); /* another follower */
     receive(3, T, 0, 9, false);        /* a node that knows no time */
-    ck_assert_uint_eq(timekeeper_time_ms(&t, now_ms + 100), T + 100);
+    ck_assert_uint_eq(cluster_clock_time_ms(&t, now_ms + 100), T + 100);
     receive(3, T, T + 300, 7, true);
-    ck_assert_uint_eq(timekeeper_time_ms(&t, now_ms), T + 300);
+    ck_assert_uint_eq(cluster_clock_time_ms(&t, now_ms), T + 300);
     now_ms += 1000;
     receive(3, T, T, 7, true); /* a delayed frame */
-    ck_assert_uint_eq(timekeeper_time_ms(&t, now_ms), T + 800);
+    ck_assert_uint_eq(cluster_clock_time_ms(&t, now_ms), T + 800);
     receive(2, T, T - 3000, 8, false);
-    ck_assert_uint_eq(timekeeper_time_ms(&t, now_ms), T - 3000);
+    ck_assert_uint_eq(cluster_clock_time_ms(&t, now_ms), T - 3000);
 }
 END_TEST
 
 Suite *
-timekeeper_suite(void)
+cluster_clock_suite(void)
 {
     Suite *suite = suite_create("timekeeper");
     TCase *tc = tcase_create("timekeeper");

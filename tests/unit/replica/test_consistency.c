@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-#define LONG_MS (AGREEMENT_UNCLEAR_MS + 5000)
+#define LONG_MS (CONSISTENCY_UNCLEAR_MS + 5000)
 
 static struct three t;
 
@@ -63,12 +63,12 @@ START_TEST(nodes_that_agree_go_on_and_know_it)
     (void)settle();
     three_run(&t, LONG_MS);
     write_an_entry();
-    three_run(&t, 2 * AGREEMENT_EVERY_MS);
+    three_run(&t, 2 * CONSISTENCY_EVERY_MS);
     ck_assert_uint_eq(failures(), 0);
     for (int i = 0; i < NODES; i++) {
-        ck_assert_uint_eq(replica_agreed_index(t.nodes[i].replica),
+        ck_assert_uint_eq(replica_verified_index(t.nodes[i].replica),
                           status_of(&t.nodes[i]).log.applied_index);
-        ck_assert_uint_eq(status_of(&t.nodes[i]).differences_total, 0);
+        ck_assert_uint_eq(status_of(&t.nodes[i]).mismatches_total, 0);
     }
     three_end(&t);
 }
@@ -82,10 +82,10 @@ START_TEST(a_follower_that_a_majority_contradicts_ends)
     diverge(wrong);
     three_run(&t, 5000);
     ck_assert_uint_eq(failures(), 1);
-    ck_assert(wrong->has_failed && wrong->why == ST_CONFLICT);
+    ck_assert(wrong->has_failed && wrong->reason == ST_CONFLICT);
     ck_assert(leader->is_serving);
     ck_assert_uint_eq(leader->differences, 1); /* it is said once, and counted */
-    ck_assert_uint_eq(status_of(leader).differences_total, 1);
+    ck_assert_uint_eq(status_of(leader).mismatches_total, 1);
     three_end(&t);
 }
 END_TEST
@@ -99,7 +99,7 @@ START_TEST(a_leader_that_its_followers_contradict_ends)
     t.only = 0;
     for (int ms = 0; ms < 5000 && failures() == 0; ms++)
         three_run(&t, 1);
-    ck_assert(wrong->has_failed && wrong->why == ST_CONFLICT);
+    ck_assert(wrong->has_failed && wrong->reason == ST_CONFLICT);
     for (int i = 0; i < NODES; i++) /* as its process is gone */
         if (&t.nodes[i] != wrong)
             replica_peer_down(t.nodes[i].replica, wrong->id, true, t.now_ms);
@@ -121,11 +121,11 @@ START_TEST(a_follower_ends_when_nobody_can_say_who_is_right)
     replica_peer_down(leader->replica, away->id, true, t.now_ms);
     diverge(other);
     replica_peer_down(other->replica, away->id, true, t.now_ms);
-    three_run(&t, AGREEMENT_UNCLEAR_MS - 3000);
+    three_run(&t, CONSISTENCY_UNCLEAR_MS - 3000);
     ck_assert_uint_eq(leader->differences, 1);
     ck_assert(!other->has_failed);
     three_run(&t, 5000);
-    ck_assert(other->has_failed && other->why == ST_CORRUPT);
+    ck_assert(other->has_failed && other->reason == ST_CORRUPT);
     ck_assert(!leader->has_failed);
     three_end(&t);
 }
@@ -142,7 +142,7 @@ START_TEST(nothing_is_thrown_away_when_all_differ)
     three_run(&t, LONG_MS);
     ck_assert_uint_ge(failures(), 2);
     for (int i = 0; i < NODES; i++)
-        ck_assert(!t.nodes[i].has_failed || t.nodes[i].why == ST_CORRUPT);
+        ck_assert(!t.nodes[i].has_failed || t.nodes[i].reason == ST_CORRUPT);
     three_end(&t);
 }
 END_TEST
@@ -153,33 +153,33 @@ START_TEST(the_chains_of_the_newest_entries_are_kept)
     const struct rlog *log = replica_rlog(leader->replica);
     uint64_t chain;
     uint64_t first;
-    ck_assert(rlog_chain_at(log, 0, &first) && first == 0);
-    for (int i = 0; i < RLOG_CHAINS; i++) {
+    ck_assert(rlog_applied_hash_at(log, 0, &first) && first == 0);
+    for (int i = 0; i < RLOG_APPLIED_HASHES; i++) {
         (void)broker_barrier(replica_broker(leader->replica));
         three_run(&t, 3);
     }
     uint64_t applied = rlog_applied(log);
-    ck_assert_uint_gt(applied, RLOG_CHAINS);
-    ck_assert(!rlog_chain_at(log, applied - RLOG_CHAINS, &chain));
-    ck_assert(rlog_chain_at(log, applied - RLOG_CHAINS + 1, &first));
-    ck_assert(!rlog_chain_at(log, applied + 1, &chain));
-    ck_assert(rlog_chain_at(log, applied, &chain));
-    ck_assert(chain == status_of(leader).log.chain && chain != first);
+    ck_assert_uint_gt(applied, RLOG_APPLIED_HASHES);
+    ck_assert(!rlog_applied_hash_at(log, applied - RLOG_APPLIED_HASHES, &chain));
+    ck_assert(rlog_applied_hash_at(log, applied - RLOG_APPLIED_HASHES + 1, &first));
+    ck_assert(!rlog_applied_hash_at(log, applied + 1, &chain));
+    ck_assert(rlog_applied_hash_at(log, applied, &chain));
+    ck_assert(chain == status_of(leader).log.applied_hash && chain != first);
     three_end(&t);
 }
 END_TEST
 
 START_TEST(a_frame_is_the_bytes_of_its_table)
 {
-    struct agreement a = {0};
-    uint8_t body[AGREEMENT_FRAME_BYTES];
+    struct consistency a = {0};
+    uint8_t body[CONSISTENCY_FRAME_BYTES];
     (void)settle();
     const struct one *n = &t.nodes[0];
     struct replica_status s = status_of(n);
-    agreement_put(&a, replica_rlog(n->replica), body);
+    consistency_put(&a, replica_rlog(n->replica), body);
     ck_assert_uint_eq(get_u64(body), 1);
     ck_assert_uint_eq(get_u64(body + 8), s.log.applied_index);
-    ck_assert_uint_eq(get_u64(body + 16), s.log.chain);
+    ck_assert_uint_eq(get_u64(body + 16), s.log.applied_hash);
     ck_assert_uint_eq(get_u64(body + 24), 0);
     three_end(&t);
 }
@@ -187,28 +187,30 @@ END_TEST
 
 START_TEST(a_frame_that_is_not_ours_is_refused)
 {
-    struct agreement a = {0};
-    uint8_t body[AGREEMENT_FRAME_BYTES] = {1};
-    agreement_up(&a, 2);
-    ck_assert_int_eq(agreement_hear(&a, 2, slice_of(body, sizeof body)), ST_OK);
-    ck_assert_int_eq(agreement_hear(&a, 2, slice_of(body, 31)), ST_INVALID);
+    struct consistency a = {0};
+    uint8_t body[CONSISTENCY_FRAME_BYTES] = {1};
+    consistency_up(&a, 2);
+    ck_assert_int_eq(consistency_receive(&a, 2, slice_of(body, sizeof body)), ST_OK);
+    ck_assert_int_eq(consistency_receive(&a, 2, slice_of(body, 31)), ST_INVALID);
     for (size_t i = 0; i < 8; i++) {
         body[i] ^= 2;
-        ck_assert_int_eq(agreement_hear(&a, 2, slice_of(body, sizeof body)),
+        ck_assert_int_eq(consistency_receive(&a, 2, slice_of(body, sizeof body)),
                          ST_INVALID);
         body[i] ^= 2;
     }
     body[24] = 1; /* a majority further than itself */
-    ck_assert_int_eq(agreement_hear(&a, 2, slice_of(body, sizeof body)), ST_INVALID);
+    ck_assert_int_eq(consistency_receive(&a, 2, slice_of(body, sizeof body)),
+                     ST_INVALID);
     body[8] = 1;
-    ck_assert_int_eq(agreement_hear(&a, 2, slice_of(body, sizeof body)), ST_OK);
+    ck_assert_int_eq(consistency_receive(&a, 2, slice_of(body, sizeof body)), ST_OK);
     body[15] = 0x40;
-    ck_assert_int_eq(agreement_hear(&a, 2, slice_of(body, sizeof body)), ST_INVALID);
+    ck_assert_int_eq(consistency_receive(&a, 2, slice_of(body, sizeof body)),
+                     ST_INVALID);
 }
 END_TEST
 
 Suite *
-agreement_suite(void)
+consistency_suite(void)
 {
     Suite *s = suite_create("agreement");
     TCase *c = tcase_create("agreement");

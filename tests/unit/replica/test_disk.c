@@ -71,13 +71,13 @@ START_TEST(a_snapshot_that_is_asked_for_is_taken_once_whatever_the_log)
         struct one *n = &t.nodes[i];
         uint64_t index = status_of(n).log.applied_index;
         ck_assert_uint_lt(status_of(n).log.snapshot_index, index);
-        replica_want_image(n->replica, index);
+        replica_request_snapshot(n->replica, index);
         three_run(&t, 200);
         ck_assert_uint_ge(status_of(n).log.snapshot_index, index);
-        ck_assert_uint_eq(status_of(n).images_failed, 0);
-        uint64_t count = status_of(n).images_total;
+        ck_assert_uint_eq(status_of(n).snapshots_failed, 0);
+        uint64_t count = status_of(n).snapshots_total;
         three_run(&t, 1000);
-        ck_assert_uint_eq(status_of(n).images_total, count);
+        ck_assert_uint_eq(status_of(n).snapshots_total, count);
     }
     three_end(&t);
 }
@@ -91,10 +91,10 @@ START_TEST(a_snapshot_of_what_is_not_yet_applied_waits_for_it)
     three_run(&t, 100);
     uint64_t index = status_of(leader).log.applied_index;
     uint64_t snapshot = status_of(leader).log.snapshot_index;
-    replica_want_image(leader->replica, index + 1);
+    replica_request_snapshot(leader->replica, index + 1);
     three_run(&t, 200);
     ck_assert_uint_eq(status_of(leader).log.snapshot_index, snapshot);
-    ck_assert(replica_takes_requests(leader->replica)); /* nobody is held up for it */
+    ck_assert(replica_accepts_requests(leader->replica)); /* nobody is held up for it */
     (void)broker_barrier(replica_broker(leader->replica));
     three_run(&t, 200);
     ck_assert_uint_gt(status_of(leader).log.snapshot_index, index);

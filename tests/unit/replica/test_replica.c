@@ -44,9 +44,9 @@ START_TEST(cluster_time_never_runs_ahead_over_elections)
         before = leader->id;
         t.only = 0;
         uint64_t true_ms = three_wall(&t);
-        uint64_t stamp_ms = replica_state(leader->replica)->stamp_ms;
-        ck_assert_uint_le(stamp_ms, true_ms + 5);
-        ck_assert_uint_ge(stamp_ms, true_ms - 2000 - 5000);
+        uint64_t timestamp_ms = replica_state(leader->replica)->timestamp_ms;
+        ck_assert_uint_le(timestamp_ms, true_ms + 5);
+        ck_assert_uint_ge(timestamp_ms, true_ms - 2000 - 5000);
         three_run(&t, 9000);
         (void)broker_barrier(
             replica_broker(leader->replica)); /* an entry, with a stamp */
@@ -71,18 +71,18 @@ START_TEST(an_entry_is_of_the_time_at_which_it_came)
         if (i == 200)
             (void)broker_barrier(replica_broker(old->replica));
         replica_tick(old->replica, t.now_ms, one_wall(old));
-        replica_end_turn(old->replica, t.now_ms);
+        replica_end_iteration(old->replica, t.now_ms);
         memdisk_deliver(&old->disk, replica_rlog(old->replica), t.now_ms);
         three_deliver(&t);
     }
-    uint64_t stamp_ms = replica_state(next->replica)->stamp_ms;
+    uint64_t timestamp_ms = replica_state(next->replica)->timestamp_ms;
     t.only = next->id;
     depose(&t, old);
     for (int ms = 0; ms < 5000 && !next->is_serving; ms++)
         three_run(&t, 1);
-    ck_assert(next->is_serving && stamp_ms > 0);
+    ck_assert(next->is_serving && timestamp_ms > 0);
     uint64_t true_ms = three_wall(&t);
-    ck_assert_uint_le(replica_state(next->replica)->stamp_ms, true_ms);
+    ck_assert_uint_le(replica_state(next->replica)->timestamp_ms, true_ms);
     three_end(&t);
 }
 END_TEST
@@ -305,7 +305,7 @@ leader_with_message(struct three *t)
     struct state *s = replica_state(leader->replica);
     struct record_publish publish = {.id = uuid7_make(WALL_MS, 1, 2),
                                      .fields = message_fields_default()};
-    publish.fields.received_ms = s->stamp_ms;
+    publish.fields.received_ms = s->timestamp_ms;
     publish.fields.durability = 0;
     record_publish_set_body(&publish, slice_of(NULL, 0), slice_from_text("x"));
     queue_publish(s, state_queue_by_name(s, spec.name), &publish,
@@ -322,7 +322,7 @@ START_TEST(what_is_in_memory_goes_to_the_next_leader_when_it_is_handed_over)
     struct one *old = leader_with_message(&t);
     struct one *next = &t.nodes[old->id % NODES];
     ck_assert_int_eq(replica_transfer(old->replica, next->id, t.now_ms), ST_OK);
-    ck_assert(!replica_takes_requests(old->replica));
+    ck_assert(!replica_accepts_requests(old->replica));
     ck_assert_int_eq(replica_transfer(old->replica, 0, t.now_ms), ST_AGAIN);
     three_run(&t, 500);
     ck_assert_ptr_eq(three_leader(&t), next);
@@ -344,7 +344,7 @@ START_TEST(what_was_passed_on_for_nothing_is_forgotten)
     three_run(&t, 200);
     ck_assert_uint_eq(messages_at(other), 1);
     three_run(&t, 5000);
-    ck_assert(leader->is_serving && replica_takes_requests(leader->replica));
+    ck_assert(leader->is_serving && replica_accepts_requests(leader->replica));
     ck_assert_uint_eq(messages_at(leader), 1);
     ck_assert_uint_eq(messages_at(other), 0);
     three_end(&t);

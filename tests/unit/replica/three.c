@@ -31,7 +31,7 @@ send_cb(void *ctx, uint64_t peer, const struct rlog_frame *frame)
         return;
     if (frame->kind == RLOG_FRAME_TIMEOUT_NOW && n->three->is_mute)
         return;
-    bytes_put_slice(&body, frame->head);
+    bytes_put_slice(&body, frame->header);
     for (uint32_t i = 0; i < frame->count; i++)
         bytes_put_slice(&body, rlog_payload(&frame->entries[i]));
     struct sent *s = mem_calloc(1, sizeof *s);
@@ -53,14 +53,14 @@ route_cb(void *ctx, bool is_serving, uint64_t leader)
 }
 
 static void
-fatal_cb(void *ctx, enum status why, const char *what)
+fatal_cb(void *ctx, enum status reason, const char *what)
 {
     struct one *n = ctx;
     if (!n->may_fail || n->has_failed)
-        ck_abort_msg("node %u: %s: %s", (unsigned)n->id, status_name(why), what);
+        ck_abort_msg("node %u: %s: %s", (unsigned)n->id, status_name(reason), what);
     n->has_failed = true;
     n->is_serving = false;
-    n->why = why;
+    n->reason = reason;
 }
 
 static void
@@ -164,13 +164,13 @@ three_run(struct three *t, uint64_t ms)
     for (uint64_t end = t->now_ms + ms; t->now_ms < end; t->now_ms++) {
         for (int i = 0; i < NODES; i++) {
             struct one *n = &t->nodes[i];
-            struct mail_chain out = {0};
+            struct mail_list out = {0};
             if (n->has_failed)
                 continue;
             replica_tick(n->replica, t->now_ms, one_wall(n));
-            replica_end_turn(n->replica, t->now_ms);
+            replica_end_iteration(n->replica, t->now_ms);
             memdisk_deliver(&n->disk, replica_rlog(n->replica), t->now_ms);
-            replica_take_parcels(n->replica, t->now_ms, &out);
+            replica_take_rpcs(n->replica, t->now_ms, &out);
             ck_assert_ptr_null(out.first); /* nobody is connected */
         }
         three_deliver(t);

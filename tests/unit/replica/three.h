@@ -22,7 +22,7 @@ struct one {
     bool is_serving;
     bool may_fail;   /* a fatal error stops the node and not the test */
     bool has_failed; /* it takes part in nothing any more */
-    enum status why;
+    enum status reason;
     unsigned differences; /* events state.hash_mismatch */
 };
 

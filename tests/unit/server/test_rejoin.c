@@ -17,7 +17,7 @@
 
 static char dir[64];
 static struct config config;
-static struct trouble trouble;
+static struct log_failure trouble;
 
 static struct rlog_members
 members(uint32_t voters, uint32_t standbys)
@@ -71,7 +71,7 @@ make(uint32_t voters)
     config_cluster_id(&config, cluster_id);
     ck_assert_int_eq(disk_init(data, 1, cluster_id, &config.initial_cluster, &error),
                      ST_OK);
-    trouble.why = ST_CORRUPT;
+    trouble.status = ST_CORRUPT;
     (void)snprintf(trouble.error.text, sizeof trouble.error.text,
                    "%s/log/1.seg: at 64: damaged record", data);
     (void)snprintf(trouble.error.file, sizeof trouble.error.file, "log/1.seg");
@@ -85,7 +85,7 @@ end(void)
     free(config.data_dir);
     free(config.cluster_token);
     free(config.file);
-    folder_remove(dir);
+    dir_remove(dir);
 }
 
 /* Exactly one line, with all of these in it. */
@@ -120,7 +120,7 @@ is_rejoining(void)
     return is;
 }
 
-START_TEST(damage_of_one_of_three_is_set_aside_with_one_line)
+START_TEST(damage_of_one_of_three_is_quarantine_with_one_line)
 {
     make(3);
     ck_assert_int_eq(rejoin_try(&config, &trouble), ST_OK);
@@ -135,7 +135,7 @@ END_TEST
 START_TEST(a_conflict_of_one_of_three_is_too)
 {
     make(3);
-    trouble.why = ST_CONFLICT;
+    trouble.status = ST_CONFLICT;
     (void)snprintf(trouble.error.text, sizeof trouble.error.text,
                    "a committed entry conflicts with the leader's log");
     ck_assert_int_eq(rejoin_try(&config, &trouble), ST_OK);
@@ -187,7 +187,7 @@ END_TEST
 START_TEST(a_disk_that_is_damaged_again_and_again_ends_it)
 {
     make(3);
-    for (int i = 0; i < DISK_ASIDES_PER_HOUR; i++)
+    for (int i = 0; i < DISK_QUARANTINES_PER_HOUR; i++)
         ck_assert_int_eq(rejoin_try(&config, &trouble), ST_OK);
     ck_assert_int_eq(rejoin_try(&config, &trouble), ST_AGAIN);
     end();
@@ -201,7 +201,7 @@ rejoin_suite(void)
     TCase *t = tcase_create("rejoin");
     tcase_add_loop_test(t, the_others_must_be_a_majority_without_it, 0,
                         (int)(sizeof CASES / sizeof CASES[0]));
-    tcase_add_test(t, damage_of_one_of_three_is_set_aside_with_one_line);
+    tcase_add_test(t, damage_of_one_of_three_is_quarantine_with_one_line);
     tcase_add_test(t, a_conflict_of_one_of_three_is_too);
     tcase_add_test(t, a_lone_node_refuses_with_the_commands_to_run);
     tcase_add_test(t, what_the_log_says_of_the_members_goes_before_the_configuration);

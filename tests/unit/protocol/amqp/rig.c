@@ -24,11 +24,11 @@ static struct login *
 log_in(struct stream *s, struct request *request)
 {
     struct login *login = mem_calloc(1, sizeof *login);
-    login->account.parcel.kind = PARCEL_CLOSED;
-    login->account.parcel.conn = request->parcel.conn;
+    login->account.rpc.kind = RPC_CLOSED;
+    login->account.rpc.conn = request->rpc.conn;
     list_push_back(&CONTAINER_OF(s, struct rig, sockets.stream)->logins,
                    &login->in_conn);
-    stream_ask(s, request, 0, 0);
+    stream_send_request(s, request, 0, 0);
     return login;
 }
 
@@ -37,7 +37,7 @@ log_out(struct stream *s, struct login *login)
 {
     output_forget_login(&s->out, login);
     list_remove(&login->in_conn);
-    mail_chain_add(&s->turn->to_core, &login->account.parcel.mail);
+    mail_list_add(&s->tick->to_core, &login->account.rpc.mail);
 }
 
 void
@@ -73,10 +73,10 @@ rig_init(struct rig *r, bool needs_login)
     world_commit(&r->world);
     rig_set_key(r, "secret", "", "*:publish,consume");
     sockets_open(&r->sockets, amqp_protocol(), &options);
-    r->calls = *r->sockets.stream.calls;
+    r->calls = *r->sockets.stream.ops;
     r->calls.log_in = log_in;
     r->calls.log_out = log_out;
-    r->sockets.stream.calls = &r->calls;
+    r->sockets.stream.ops = &r->calls;
 }
 
 static bool
@@ -84,30 +84,29 @@ pass_to_broker(struct rig *r)
 {
     struct mail *mail = r->sockets.turn.to_core.first;
     bool has_any = mail != NULL;
-    r->sockets.turn.to_core = (struct mail_chain){NULL, NULL};
+    r->sockets.turn.to_core = (struct mail_list){NULL, NULL};
     while (mail != NULL) {
-        struct parcel *parcel = CONTAINER_OF(mail, struct parcel, mail);
+        struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
         mail = mail->next;
-        assert(r->is_swept || travels_up(parcel));
-        broker_handle(r->world.b, parcel);
+        assert(r->is_swept || travels_up(rpc));
+        broker_handle(r->world.b, rpc);
     }
     return has_any;
 }
 
 static bool
-pass_to_door(struct rig *r)
+pass_to_protocol(struct rig *r)
 {
-    struct mail_chain chain = {NULL, NULL};
-    struct parcel *parcel;
+    struct mail_list chain = {NULL, NULL};
+    struct rpc_msg *rpc;
     bool has_any = false;
-    while ((parcel = world_parcel(&r->world, &chain)) != NULL) {
-        if (parcel->kind <= PARCEL_REFUSED && parcel_client(parcel->conn) > 0) {
-            const struct request *request =
-                CONTAINER_OF(parcel, struct request, parcel);
+    while ((rpc = world_rpc(&r->world, &chain)) != NULL) {
+        if (rpc->kind <= RPC_REFUSED && rpc_client(rpc->conn) > 0) {
+            const struct request *request = CONTAINER_OF(rpc, struct request, rpc);
             stream_count_reply(&r->sockets.stream, request->charged_bytes,
                                request->expected_bytes);
         }
-        sockets_give(&r->sockets, parcel);
+        sockets_give(&r->sockets, rpc);
         has_any = true;
     }
     return has_any;
@@ -120,10 +119,9 @@ report_progress(struct rig *r)
         struct login *login = CONTAINER_OF(node, struct login, in_conn);
         if (login->reported_bytes == login->account.bytes_sent)
             continue;
-        struct signal *signal =
-            world_signal(PARCEL_PROGRESS, login->account.parcel.conn);
+        struct signal *signal = world_signal(RPC_PROGRESS, login->account.rpc.conn);
         signal->bytes_sent = login->reported_bytes = login->account.bytes_sent;
-        mail_chain_add(&r->sockets.turn.to_core, &signal->parcel.mail);
+        mail_list_add(&r->sockets.turn.to_core, &signal->rpc.mail);
     }
 }
 
@@ -133,16 +131,16 @@ rig_turn(struct rig *r)
     struct stream *s = &r->sockets.stream;
     size_t heard = r->heard.size;
     bool has_passed = pass_to_broker(r);
-    has_passed = pass_to_door(r) || has_passed;
+    has_passed = pass_to_protocol(r) || has_passed;
     if (sockets_take(&r->sockets, slice_of(NULL, 0)) &&
-        (s->due_ms <= s->turn->now_ms || (s->wants_room && !r->is_deaf))) {
-        r->sockets.protocol->turn(s);
-        assert(s->due_ms > s->turn->now_ms || s->ending != ENDING_NONE);
+        (s->due_ms <= s->tick->now_ms || (s->wants_output_space && !r->is_deaf))) {
+        r->sockets.protocol->tick(s);
+        assert(s->due_ms > s->tick->now_ms || s->ending != ENDING_NONE);
     }
     if (!r->is_deaf)
         sockets_read(&r->sockets, &r->heard);
     report_progress(r);
-    return has_passed || r->heard.size > heard || s->turn->to_core.first != NULL;
+    return has_passed || r->heard.size > heard || s->tick->to_core.first != NULL;
 }
 
 void
@@ -177,11 +175,11 @@ rig_publish(struct rig *r,
             struct message_fields fields,
             const struct publish_parts *parts)
 {
-    struct request *request = world_request(PARCEL_ADMIN, 1);
+    struct request *request = world_request(RPC_ADMIN, 1);
     request->admin->command = ADMIN_ADDMSG;
     request->admin->publish.fields = fields;
     (void)!publish_set_parts(&request->admin->publish, parts);
-    (void)!broker_ask(r->world.b, slice_from_text("demo"), request);
+    (void)!broker_admin_request(r->world.b, slice_from_text("demo"), request);
 }
 
 void
@@ -197,10 +195,10 @@ void
 rig_fini(struct rig *r)
 {
     rig_disconnect(r);
-    assert(r->sockets.stream.unanswered_requests == 0 && "each request is answered");
+    assert(r->sockets.stream.pending_requests == 0 && "each request is answered");
     assert(world_check(&r->world) == NULL);
     LIST_FOREACH (node, &r->world.state->queues)
-        assert(CONTAINER_OF(node, struct queue, in_state)->line.count == 0);
+        assert(CONTAINER_OF(node, struct queue, in_state)->session_order.count == 0);
     sockets_close(&r->sockets);
     world_fini(&r->world);
     access_keys_put(r->keys);

@@ -11,7 +11,7 @@
 
 struct rig {
     struct sockets sockets;
-    struct stream_calls calls;
+    struct stream_ops calls;
     struct list logins;
     struct world world;
     struct access_keys *keys;

@@ -37,7 +37,7 @@ END_TEST
 static const struct {
     const char *init;
     const char *certificate;
-    bool is_good;
+    bool is_valid;
 } logins[] = {
     {PLAIN, "", true},
     {"SASL_INIT(#PLAIN# [a00c696400696400736563726574])", "", true},  /* as itself */
@@ -58,9 +58,9 @@ START_TEST(only_a_secret_or_a_certificate_logs_in)
     reconnect(true, 3);
     rig.sockets.peer_name = slice_from_text(logins[_i].certificate);
     say("%s", logins[_i].init);
-    EXPECT(logins[_i].is_good ? "*; *; SASL_OUTCOME(0)" : "*; *; SASL_OUTCOME(1)");
-    ck_assert(has_ended() != logins[_i].is_good);
-    ck_assert((rig.sockets.stream.complaint == NULL) == logins[_i].is_good);
+    EXPECT(logins[_i].is_valid ? "*; *; SASL_OUTCOME(0)" : "*; *; SASL_OUTCOME(1)");
+    ck_assert(has_ended() != logins[_i].is_valid);
+    ck_assert((rig.sockets.stream.close_detail == NULL) == logins[_i].is_valid);
 }
 END_TEST
 
@@ -116,10 +116,10 @@ static const char *const refusals[][2] = {
 START_TEST(a_refused_link_is_answered_and_detached_and_its_handle_is_free_again)
 {
     say("ATTACH('x' 0 %s); FLOW(0 9 0 9 0 0 5)", refusals[_i][0]);
-    const char *answer = hear();
-    ck_assert_msg(fits("ATTACH('x' 0 * 0 0 _ _ *); DETACH(0 yes *)", answer) &&
-                      fits(refusals[_i][1], strchr(answer, ';') + 1),
-                  "%s", answer);
+    const char *reply = hear();
+    ck_assert_msg(fits("ATTACH('x' 0 * 0 0 _ _ *); DETACH(0 yes *)", reply) &&
+                      fits(refusals[_i][1], strchr(reply, ';') + 1),
+                  "%s", reply);
     say("DETACH(0 yes); " SENDER);
     EXPECT("ATTACH('s' 0 yes 0 0 _ TARGET('queues/demo') _ _ _ 1048576); FLOW(*)");
 }

@@ -48,7 +48,7 @@ START_TEST(all_sections_arrive_as_they_were_sent)
 }
 END_TEST
 
-START_TEST(a_message_of_another_door_is_converted)
+START_TEST(a_message_of_another_protocol_is_converted)
 {
     struct message_fields fields = {.type = BODY_TEXT,
                                     .durability = 2,
@@ -106,7 +106,7 @@ START_TEST(a_dead_letter_keeps_the_description_as_one_line)
     hear();
     const struct message *m =
         CONTAINER_OF(tree_first(&demo()->dead), struct message, in_ids);
-    ck_assert(slice_equal(blob_slice(m->trail->text), slice_from_text("no stock")));
+    ck_assert(slice_equal(blob_slice(m->history->text), slice_from_text("no stock")));
 }
 END_TEST
 
@@ -133,10 +133,10 @@ START_TEST(what_was_on_its_way_when_credit_was_taken_back_keeps_place_and_count)
     publish("VALUE'a'; VALUE'b'; VALUE'c'; VALUE'd'", 0);
     say(CREDIT(0, 3) ";" CREDIT(0, 1));
     EXPECT(FIRST("a"));
-    ck_assert_uint_eq(demo()->counts.held, 1);
+    ck_assert_uint_eq(demo()->counts.in_flight, 1);
     say(CREDIT(0, 3)); /* it has not seen the first one yet */
     EXPECT(FIRST("b") "; " FIRST("c"));
-    ck_assert_uint_eq(demo()->counts.held, 3);
+    ck_assert_uint_eq(demo()->counts.in_flight, 3);
 }
 END_TEST
 
@@ -195,7 +195,7 @@ START_TEST(who_reads_nothing_is_given_little_whatever_its_credit)
     hear();
     ck_assert_uint_le(output_unsent_bytes(&rig.sockets.stream.out),
                       LIMIT_AMQP_UNSENT_BYTES + LIMIT_AMQP_FRAME_BYTES);
-    ck_assert_uint_le(demo()->counts.held, LIMIT_LINK_UNSENT_BYTES / 50000 + 1);
+    ck_assert_uint_le(demo()->counts.in_flight, LIMIT_LINK_UNSENT_BYTES / 50000 + 1);
     rig.is_deaf = false;
     rig_run(&rig);
     ck_assert_uint_gt(rig.heard.size, 100 * 50000);
@@ -208,7 +208,7 @@ START_TEST(who_settles_nothing_is_given_no_more_than_a_session_holds)
         publish("VALUE'a'", 0);
     say(CREDIT(0, 4294967295));
     hear();
-    ck_assert_uint_eq(demo()->counts.held, LIMIT_CAPACITY);
+    ck_assert_uint_eq(demo()->counts.in_flight, LIMIT_CAPACITY);
     say("DISPOSITION(yes 5 5 yes)");
     EXPECT(FIRST("a"));
 }
@@ -243,9 +243,9 @@ START_TEST(a_message_that_is_accepted_before_its_last_frame_is_weighed)
     publish("DATA*200000*", 0);
     say("FLOW(0 1 0 0 0 0 1)");
     hear();
-    ck_assert_uint_eq(rig.sockets.stream.kept_bytes, 0);
+    ck_assert_uint_eq(rig.sockets.stream.stored_bytes, 0);
     say("DISPOSITION(yes 0 0 yes)");
-    ck_assert_uint_ge(rig.sockets.stream.kept_bytes, 200000);
+    ck_assert_uint_ge(rig.sockets.stream.stored_bytes, 200000);
 }
 END_TEST
 
@@ -254,10 +254,10 @@ START_TEST(links_that_the_broker_counts_are_not_weighed)
     for (unsigned handle = 1; handle < 100; handle++)
         say("ATTACH('r' %u yes _ _ SOURCE('queues/demo'))", handle);
     hear();
-    ck_assert_uint_eq(rig.sockets.stream.kept_bytes, 0);
+    ck_assert_uint_eq(rig.sockets.stream.stored_bytes, 0);
     for (unsigned handle = 100; handle < 300; handle++)
         say("ATTACH('r' %u yes _ _ SOURCE('nowhere'))", handle);
-    ck_assert_uint_gt(rig.sockets.stream.kept_bytes, 0);
+    ck_assert_uint_gt(rig.sockets.stream.stored_bytes, 0);
 }
 END_TEST
 
@@ -271,8 +271,7 @@ START_TEST(a_huge_range_is_settled_in_steps_and_spares_what_is_sent_meanwhile)
             h, h);
     hear();
     say("DISPOSITION(yes 0 4294967295 yes)");
-    ck_assert_uint_eq(rig.sockets.stream.unanswered_requests,
-                      LIMIT_UNANSWERED_REQUESTS);
+    ck_assert_uint_eq(rig.sockets.stream.pending_requests, LIMIT_PENDING_REQUESTS);
     hear();
     ck_assert_uint_eq(demo()->counts.messages, LATER);
 }
@@ -303,7 +302,7 @@ START_TEST(credit_that_comes_and_goes_unread_leaves_nothing_behind)
 }
 END_TEST
 
-START_TEST(a_long_message_of_another_door_waits_for_room)
+START_TEST(a_long_message_of_another_protocol_waits_for_room)
 {
     static uint8_t text[STREAM_LONG_BYTES];
     memset(text, 'x', sizeof text);
@@ -324,7 +323,7 @@ suite_consumer(void)
     TCase *tc = tcase_create("consumer");
     tcase_add_checked_fixture(tc, setup, talk_end);
     tcase_add_test(tc, all_sections_arrive_as_they_were_sent);
-    tcase_add_test(tc, a_message_of_another_door_is_converted);
+    tcase_add_test(tc, a_message_of_another_protocol_is_converted);
     tcase_add_loop_test(tc, an_outcome_counts_when_it_is_committed, 0,
                         sizeof outcomes / sizeof outcomes[0]);
     tcase_add_test(tc, a_dead_letter_keeps_the_description_as_one_line);
@@ -346,7 +345,7 @@ suite_consumer(void)
                    a_huge_range_is_settled_in_steps_and_spares_what_is_sent_meanwhile);
     tcase_add_test(tc, links_that_come_and_go_do_not_starve_one_that_stays);
     tcase_add_test(tc, credit_that_comes_and_goes_unread_leaves_nothing_behind);
-    tcase_add_test(tc, a_long_message_of_another_door_waits_for_room);
+    tcase_add_test(tc, a_long_message_of_another_protocol_waits_for_room);
     suite_add_tcase(suite, tc);
     return suite;
 }

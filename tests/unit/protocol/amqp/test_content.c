@@ -27,7 +27,7 @@ static const char *const messages[][2] = {
     {"APPLICATION_PROPERTIES{'a' 1 'a' 1}", "1  aN1"},
 };
 
-START_TEST(every_body_and_property_has_a_form_for_other_doors)
+START_TEST(every_body_and_property_has_a_form_for_other_protocols)
 {
     struct bytes b = {0};
     struct content c;
@@ -60,10 +60,10 @@ START_TEST(no_part_of_a_value_is_one)
     struct amqp_value v;
     notation_encode("OPEN('a' {#b# 4294967296})", &b);
     for (size_t size = 0; size <= b.size; size++) {
-        struct blob *part = blob_copy(slice_of(b.data, size));
-        struct slice rest = blob_slice(part);
+        struct blob *lq = blob_copy(slice_of(b.data, size));
+        struct slice rest = blob_slice(lq);
         ck_assert(amqp_read(&rest, &v) == (size == b.size));
-        blob_put(part);
+        blob_put(lq);
     }
     bytes_fini(&b);
 }
@@ -87,7 +87,7 @@ suite_content(void)
 {
     Suite *suite = suite_create("content");
     TCase *tc = tcase_create("content");
-    tcase_add_loop_test(tc, every_body_and_property_has_a_form_for_other_doors, 0,
+    tcase_add_loop_test(tc, every_body_and_property_has_a_form_for_other_protocols, 0,
                         sizeof messages / sizeof messages[0]);
     tcase_add_test(tc, no_part_of_a_value_is_one);
     tcase_add_test(tc, a_million_descriptors_need_no_stack);

@@ -115,7 +115,7 @@ START_TEST(unfinished_messages_are_bounded_and_the_sockets_know_of_them)
     }
     EXPECT("DISPOSITION(*); DETACH(33 yes amqp:resource-limit-exceeded)");
     const struct stream *s = &rig.sockets.stream;
-    ck_assert_uint_ge(s->partial.held_bytes + s->kept_bytes, 32 * 16 * 65000);
+    ck_assert_uint_ge(s->partial.held_bytes + s->stored_bytes, 32 * 16 * 65000);
 }
 END_TEST
 

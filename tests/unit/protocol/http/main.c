@@ -7,7 +7,7 @@ int
 main(void)
 {
     SRunner *runner = srunner_create(suite_server());
-    srunner_add_suite(runner, suite_door());
+    srunner_add_suite(runner, suite_protocol());
     srunner_add_suite(runner, suite_admin());
     srunner_add_suite(runner, suite_refusals());
     srunner_add_suite(runner, suite_chunks());

@@ -13,16 +13,16 @@ is_for(const struct http_request *r)
     return !has_begin(r->path, "/none");
 }
 
-static struct call *
+static struct api_request *
 ask(struct http_exchange *x)
 {
     const struct http_request *r = x->request;
-    ck_assert_ptr_nonnull(x->tools);
+    ck_assert_ptr_nonnull(x->state);
     if (has_begin(r->path, "/call")) {
-        bytes_put_slice(&x->notes, r->body);
+        bytes_put_slice(&x->saved_state, r->body);
         bool is_peek = has_begin(r->path, "/call/peek");
-        return call_new(is_peek ? CALL_PEEK : CALL_DELETE, x->conn, slice_of("q", 1),
-                        1);
+        return api_request_new(is_peek ? API_PEEK : API_DELETE, x->conn,
+                               slice_of("q", 1), 1);
     }
     x->response.status = 200;
     bytes_put_text(&x->response.headers, "X-Door: yes\r\n");
@@ -35,13 +35,13 @@ ask(struct http_exchange *x)
 }
 
 static void
-answer(struct http_exchange *x, struct call *call)
+reply(struct http_exchange *x, struct api_request *api_request)
 {
     ck_assert_ptr_null(x->request);
-    x->response.status = call->code == 0 ? 204 : 200;
-    bytes_put(&x->response.body, x->notes.data, x->notes.size);
+    x->response.status = api_request->code == 0 ? 204 : 200;
+    bytes_put(&x->response.body, x->saved_state.data, x->saved_state.size);
     bytes_put_u8(&x->response.body, ' ');
-    bytes_put_decimal(&x->response.body, call->code);
+    bytes_put_decimal(&x->response.body, api_request->code);
 }
 
 static void
@@ -52,25 +52,25 @@ refuse(struct http_exchange *x)
 }
 
 static void *
-tools_new(void)
+context_new(void)
 {
     return mem_alloc(1);
 }
 
-const struct http_door rig_door = {.name = "made-up",
-                                   .tools_new = tools_new,
-                                   .tools_free = mem_free,
-                                   .is_for = is_for,
-                                   .ask = ask,
-                                   .answer = answer,
-                                   .refuse = refuse};
-static const struct http_door *const doors[] = {&rig_door};
+const struct http_handler rig_protocol = {.name = "made-up",
+                                          .state_new = context_new,
+                                          .state_free = mem_free,
+                                          .is_for = is_for,
+                                          .build_request = ask,
+                                          .build_response = reply,
+                                          .refuse = refuse};
+static const struct http_handler *const protocols[] = {&rig_protocol};
 
 void
 rig_init(struct rig *r)
 {
     *r = (struct rig){0};
-    http_site_init(&r->site, doors, 1, NULL, 7);
+    http_context_init(&r->site, protocols, 1, NULL, 7);
     r->io = (struct http_io){.now_ms = 1000,
                              .wall_ms = 784111777000,
                              .out = &r->out,
@@ -84,11 +84,11 @@ rig_fini(struct rig *r)
 {
     if (r->conn != NULL)
         http_conn_close(r->conn, &r->io);
-    parcel_chain_free(&r->to_core);
+    rpc_list_free(&r->to_core);
     bytes_fini(&r->out);
     bytes_fini(&r->input);
-    ck_assert_uint_eq(r->site.asked_bytes, 0);
-    http_site_fini(&r->site);
+    ck_assert_uint_eq(r->site.pending_bytes, 0);
+    http_context_fini(&r->site);
 }
 
 void
@@ -101,7 +101,7 @@ rig_send(struct rig *r, struct slice data)
         memcpy(copy, r->input.data, r->input.size);
     if (data.size > 0)
         memcpy(copy + r->input.size, data.data, data.size);
-    size_t used = http_conn_take(r->conn, slice_of(copy, size), &r->io);
+    size_t used = http_conn_parse(r->conn, slice_of(copy, size), &r->io);
     ck_assert_uint_le(used, size);
     bytes_clear(&r->input);
     bytes_put(&r->input, copy + used, size - used);
@@ -126,7 +126,7 @@ rig_written(struct rig *r)
     return text;
 }
 
-struct call *
+struct api_request *
 rig_take_call(struct rig *r)
 {
     struct mail *mail = r->to_core.first;
@@ -135,17 +135,17 @@ rig_take_call(struct rig *r)
     r->to_core.first = mail->next;
     if (mail->next == NULL)
         r->to_core.last = NULL;
-    struct parcel *parcel = (struct parcel *)(void *)mail;
-    ck_assert_int_eq(parcel->kind, PARCEL_CALL);
-    ck_assert_uint_eq(parcel->conn, 42);
-    return (struct call *)(void *)parcel;
+    struct rpc_msg *rpc = (struct rpc_msg *)(void *)mail;
+    ck_assert_int_eq(rpc->kind, RPC_API_REQUEST);
+    ck_assert_uint_eq(rpc->conn, 42);
+    return (struct api_request *)(void *)rpc;
 }
 
 void
-rig_answer(struct rig *r, struct call *call, uint16_t code)
+rig_reply(struct rig *r, struct api_request *api_request, uint16_t code)
 {
-    call->code = code;
-    http_conn_deliver(r->conn, &call->parcel, &r->io);
+    api_request->code = code;
+    http_conn_deliver(r->conn, &api_request->rpc, &r->io);
     rig_send(r, slice_of(NULL, 0));
 }
 
@@ -154,5 +154,5 @@ rig_wait(struct rig *r, uint64_t ms)
 {
     r->io.now_ms += ms;
     rig_send(r, slice_of(NULL, 0));
-    http_conn_turn(r->conn, true, &r->io);
+    http_conn_tick(r->conn, true, &r->io);
 }

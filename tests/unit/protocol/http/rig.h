@@ -7,18 +7,18 @@
 #include "tests/unit/protocol/http/suites.h"
 
 struct rig {
-    struct http_site site;
+    struct http_context site;
     struct http_conn *conn;
     struct http_io io;
     struct bytes input; /* what the connection left */
     struct bytes out;
-    struct mail_chain to_core;
+    struct mail_list to_core;
 };
 
 /* The door: /call... makes a call, and answers with the request's body and the call's
  * code; all else is answered at once with "METHOD target body". Its errors are
  * "no STATUS". /none... is nobody's. */
-extern const struct http_door rig_door;
+extern const struct http_handler rig_protocol;
 
 void rig_init(struct rig *r);
 void rig_fini(struct rig *r);
@@ -28,8 +28,8 @@ void rig_send_text(struct rig *r, const char *text);
  * call. */
 const char *rig_written(struct rig *r);
 /* The next call that went to the core; NULL: none. */
-struct call *rig_take_call(struct rig *r);
-void rig_answer(struct rig *r, struct call *call, uint16_t code);
+struct api_request *rig_take_call(struct rig *r);
+void rig_reply(struct rig *r, struct api_request *api_request, uint16_t code);
 /* Time goes on. */
 void rig_wait(struct rig *r, uint64_t ms);
 

@@ -7,7 +7,7 @@
 Suite *suite_admin(void);
 Suite *suite_chunks(void);
 Suite *suite_date(void);
-Suite *suite_door(void);
+Suite *suite_protocol(void);
 Suite *suite_exchange(void);
 Suite *suite_refusals(void);
 Suite *suite_server(void);

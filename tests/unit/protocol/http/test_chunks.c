@@ -3,7 +3,7 @@
 
 #include "tests/unit/protocol/http/suites.h"
 
-#define MOST 1000
+#define MAX 1000
 
 /* All at once, or a byte at a time: the same, and the rest stays. */
 static enum status
@@ -11,7 +11,7 @@ take(struct slice data, struct bytes *out, size_t *ret_left)
 {
     struct http_chunks c = {0};
     struct slice rest = data;
-    enum status status = http_chunks_take(&c, &rest, MOST, out);
+    enum status status = http_chunks_parse(&c, &rest, MAX, out);
     *ret_left = rest.size;
     struct http_chunks slow = {0};
     struct bytes again = {0};
@@ -19,7 +19,7 @@ take(struct slice data, struct bytes *out, size_t *ret_left)
     size_t used = 0;
     while (slow_status == ST_AGAIN && used < data.size) {
         struct slice one = slice_of(data.data + used++, 1);
-        slow_status = http_chunks_take(&slow, &one, MOST - again.size, &again);
+        slow_status = http_chunks_parse(&slow, &one, MAX - again.size, &again);
     }
     ck_assert_int_eq(slow_status, status);
     if (status == ST_OK) {
@@ -37,19 +37,19 @@ START_TEST(a_body_is_put_together)
         const char *data;
         const char *body;
         size_t left;
-    } good[] = {
+    } valid[] = {
         {"0\r\n\r\n", "", 0},
         {"5\r\nhello\r\n0\r\n\r\nGET", "hello", 3},
         {"1;a=b;c=\"d\"\r\nh\r\n00004 ;x\r\nello\r\n0;last\r\n\r\n", "hello", 0},
         {"a\r\n0\r\n\r\n12345\r\nA\r\n1234567890\r\n0\r\nX-A: b\r\nC:\r\n\r\n0",
          "0\r\n\r\n123451234567890", 1},
     };
-    for (size_t i = 0; i < COUNT_OF(good); i++) {
+    for (size_t i = 0; i < COUNT_OF(valid); i++) {
         struct bytes out = {0};
         size_t left = 99;
-        ck_assert_int_eq(take(slice_from_text(good[i].data), &out, &left), ST_OK);
-        ck_assert_str_eq(text_of(&out), good[i].body);
-        ck_assert_uint_eq(left, good[i].left);
+        ck_assert_int_eq(take(slice_from_text(valid[i].data), &out, &left), ST_OK);
+        ck_assert_str_eq(text_of(&out), valid[i].body);
+        ck_assert_uint_eq(left, valid[i].left);
         bytes_fini(&out);
     }
 }
@@ -94,19 +94,19 @@ START_TEST(bodies_extensions_and_trailers_have_their_limits)
     struct bytes data = {0};
     size_t left;
     bytes_put_text(&data, "3e8\r\n");
-    memset(bytes_extend(&data, MOST), 'x', MOST);
+    memset(bytes_extend(&data, MAX), 'x', MAX);
     bytes_put_text(&data, "\r\n1\r\nx\r\n0\r\n\r\n");
     ck_assert_int_eq(take(slice_of(data.data, data.size), &out, &left), ST_RANGE);
     bytes_clear(&out);
     bytes_clear(&data);
-    for (size_t i = 0; i < LIMIT_HTTP_HEAD_BYTES; i++)
+    for (size_t i = 0; i < LIMIT_HTTP_HEADER_BYTES; i++)
         bytes_put_text(&data, i == 0 ? "1;" : "x");
     ck_assert_int_eq(take(slice_of(data.data, data.size), &out, &left), ST_AGAIN);
     bytes_put_text(&data, "xxxx");
     ck_assert_int_eq(take(slice_of(data.data, data.size), &out, &left), ST_RANGE);
     bytes_clear(&data);
     bytes_put_text(&data, "0\r\n");
-    for (size_t i = 0; i < LIMIT_HTTP_HEAD_BYTES; i++)
+    for (size_t i = 0; i < LIMIT_HTTP_HEADER_BYTES; i++)
         bytes_put_text(&data, "a:b\r\n");
     ck_assert_int_eq(take(slice_of(data.data, data.size), &out, &left), ST_RANGE);
     bytes_fini(&data);

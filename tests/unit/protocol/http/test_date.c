@@ -6,7 +6,7 @@
 static const struct {
     uint64_t secs;
     const char *date;
-    const char *stamp;
+    const char *timestamp;
 } dates[] = {
     {0, "Thu, 01 Jan 1970 00:00:00 GMT", "19700101T000000Z"},
     {784111777, "Sun, 06 Nov 1994 08:49:37 GMT", "19941106T084937Z"},
@@ -25,7 +25,8 @@ START_TEST(a_date_is_written_and_read)
         uint64_t ms = 1;
         ck_assert_int_eq(http_date_parse(slice_from_text(dates[i].date), &ms), ST_OK);
         ck_assert_uint_eq(ms, dates[i].secs * 1000);
-        ck_assert_int_eq(http_stamp_parse(slice_from_text(dates[i].stamp), &ms), ST_OK);
+        ck_assert_int_eq(http_timestamp_parse(slice_from_text(dates[i].timestamp), &ms),
+                         ST_OK);
         ck_assert_uint_eq(ms, dates[i].secs * 1000);
     }
 }
@@ -56,7 +57,8 @@ START_TEST(what_is_no_date_is_refused)
     for (size_t i = 0; i < COUNT_OF(wrong); i++) {
         uint64_t ms = 7;
         ck_assert_int_eq(http_date_parse(slice_from_text(wrong[i]), &ms), ST_INVALID);
-        ck_assert_int_eq(http_stamp_parse(slice_from_text(wrong[i]), &ms), ST_INVALID);
+        ck_assert_int_eq(http_timestamp_parse(slice_from_text(wrong[i]), &ms),
+                         ST_INVALID);
         ck_assert_uint_eq(ms, 7);
     }
 }

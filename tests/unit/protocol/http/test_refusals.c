@@ -7,7 +7,7 @@
 
 /* The status that a request ends its connection with; 0: it does not. */
 static int
-status_of(struct slice request, bool *ret_is_doors)
+status_of(struct slice request, bool *ret_is_protocols)
 {
     struct rig r;
     rig_init(&r);
@@ -16,7 +16,7 @@ status_of(struct slice request, bool *ret_is_doors)
     int status = 0;
     if (strstr(text, "\r\nConnection: close\r\n") != NULL)
         status = (int)strtol(text + strlen("HTTP/1.1 "), NULL, 10);
-    *ret_is_doors = strstr(text, "\r\n\r\nno ") != NULL;
+    *ret_is_protocols = strstr(text, "\r\n\r\nno ") != NULL;
     ck_assert_ptr_null(rig_take_call(&r));
     rig_fini(&r);
     return status;
@@ -24,7 +24,7 @@ status_of(struct slice request, bool *ret_is_doors)
 
 static const struct {
     int status;
-    bool is_doors;
+    bool is_protocols;
     const char *request;
 } refused[] = {
     /* no HTTP */
@@ -86,15 +86,17 @@ static const struct {
 START_TEST(a_refused_request_ends_the_connection_with_its_reason)
 {
     for (size_t i = 0; i < COUNT_OF(refused); i++) {
-        bool is_doors;
-        int status = status_of(slice_from_text(refused[i].request), &is_doors);
-        ck_assert_msg(status == refused[i].status && is_doors == refused[i].is_doors,
-                      "%d%s for \"%s\"", status, is_doors ? " by the door" : "",
+        bool is_protocols;
+        int status = status_of(slice_from_text(refused[i].request), &is_protocols);
+        ck_assert_msg(status == refused[i].status &&
+                          is_protocols == refused[i].is_protocols,
+                      "%d%s for \"%s\"", status, is_protocols ? " by the door" : "",
                       refused[i].request);
     }
-    bool is_doors;
+    bool is_protocols;
     ck_assert_int_eq(
-        status_of(LITERAL("GET / HTTP/1.1\r\n" HOST "A: \0\r\n\r\n"), &is_doors), 400);
+        status_of(LITERAL("GET / HTTP/1.1\r\n" HOST "A: \0\r\n\r\n"), &is_protocols),
+        400);
 }
 END_TEST
 
@@ -148,8 +150,8 @@ status_of_long(const char *begin, const char *more, size_t count, const char *en
     bytes_put_text(&text, begin);
     bytes_put_text(&text, middle);
     bytes_put_text(&text, end);
-    bool is_doors;
-    int status = status_of(slice_of(text.data, text.size), &is_doors);
+    bool is_protocols;
+    int status = status_of(slice_of(text.data, text.size), &is_protocols);
     mem_free(middle);
     bytes_fini(&text);
     return status;
@@ -193,17 +195,17 @@ START_TEST(a_crowd_of_long_bodies_leaves_room_for_small_ones)
 {
     struct rig r;
     rig_init(&r);
-    r.site.asked_bytes = LIMIT_HTTP_ASKED_BYTES; /* others' */
-    char *most = repeat("x", 99999);
+    r.site.pending_bytes = LIMIT_HTTP_PENDING_BYTES; /* others' */
+    char *max = repeat("x", 99999);
     rig_send_text(&r, "PUT /a HTTP/1.1\r\n" HOST "Content-Length: 5\r\n\r\n12");
     rig_send_text(&r, "345");
     ck_assert_ptr_nonnull(strstr(rig_written(&r), "PUT /a 12345"));
     rig_send_text(&r, "PUT /a HTTP/1.1\r\n" HOST "Content-Length: 99999\r\n\r\n");
-    rig_send_text(&r, most);
+    rig_send_text(&r, max);
     ck_assert_ptr_nonnull(strstr(rig_written(&r), "\r\n\r\nno 503"));
-    ck_assert_uint_eq(r.site.asked_bytes, LIMIT_HTTP_ASKED_BYTES);
-    r.site.asked_bytes = 0;
-    mem_free(most);
+    ck_assert_uint_eq(r.site.pending_bytes, LIMIT_HTTP_PENDING_BYTES);
+    r.site.pending_bytes = 0;
+    mem_free(max);
     rig_fini(&r);
 }
 END_TEST

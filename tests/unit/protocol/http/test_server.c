@@ -4,7 +4,7 @@
 #define HOST "Host: localhost:9493\r\n"
 #define OK(length, body)                                                               \
     "HTTP/1.1 200 OK\r\nX-Door: yes\r\nContent-Length: " length "\r\n\r\n" body
-#define ANSWERED(length, body)                                                         \
+#define REPLIED(length, body)                                                          \
     "HTTP/1.1 200 OK\r\nContent-Length: " length "\r\n\r\n" body
 
 static const char mixed[] =
@@ -13,21 +13,21 @@ static const char mixed[] =
     "PUT /d HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n"
     "2\r\nxy\r\n1;e\r\nz\r\n0\r\nA: b\r\n\r\n"
     "POST http://localhost/e?f HTTP/1.1\r\n" HOST "content-length:0\r\n\r\n";
-#define MIXED_ANSWERS                                                                  \
+#define MIXED_REPLIES                                                                  \
     OK("9", "GET /a?b ")                                                               \
     OK("11", "POST /c xyz")                                                            \
     OK("10", "PUT /d xyz") OK("26", "POST http://localhost/e?f ")
 
 START_TEST(requests_are_answered_in_order_however_their_bytes_come)
 {
-    for (size_t piece = 1; piece <= sizeof mixed; piece++) {
+    for (size_t chunk = 1; chunk <= sizeof mixed; chunk++) {
         struct rig r;
         rig_init(&r);
-        for (size_t at = 0; at < sizeof mixed - 1; at += piece) {
+        for (size_t at = 0; at < sizeof mixed - 1; at += chunk) {
             size_t left = sizeof mixed - 1 - at;
-            rig_send(&r, slice_of(mixed + at, left < piece ? left : piece));
+            rig_send(&r, slice_of(mixed + at, left < chunk ? left : chunk));
         }
-        ck_assert_str_eq(rig_written(&r), MIXED_ANSWERS);
+        ck_assert_str_eq(rig_written(&r), MIXED_REPLIES);
         ck_assert(!http_conn_is_over(r.conn));
         rig_fini(&r);
     }
@@ -41,13 +41,13 @@ START_TEST(a_request_behind_a_waiting_one_waits_too)
     rig_send_text(&r, "POST /call HTTP/1.1\r\n" HOST "Content-Length: 2\r\n\r\nhi"
                       "GET /next HTTP/1.1\r\n" HOST "\r\n");
     ck_assert_str_eq(rig_written(&r), "");
-    struct call *call = rig_take_call(&r);
-    ck_assert_ptr_nonnull(call);
+    struct api_request *api_request = rig_take_call(&r);
+    ck_assert_ptr_nonnull(api_request);
     ck_assert_ptr_null(rig_take_call(&r));
     ck_assert(http_conn_is_waiting(r.conn));
     ck_assert_uint_eq(http_conn_deadline(r.conn), UINT64_MAX);
-    rig_answer(&r, call, 301);
-    ck_assert_str_eq(rig_written(&r), ANSWERED("6", "hi 301") OK("10", "GET /next "));
+    rig_reply(&r, api_request, 301);
+    ck_assert_str_eq(rig_written(&r), REPLIED("6", "hi 301") OK("10", "GET /next "));
     rig_fini(&r);
 }
 END_TEST
@@ -71,15 +71,15 @@ START_TEST(the_core_forgets_a_call_whose_client_hangs_up)
     struct rig r;
     rig_init(&r);
     rig_send_text(&r, "GET /call HTTP/1.1\r\n" HOST "\r\nGET /");
-    struct call *call = rig_take_call(&r);
+    struct api_request *api_request = rig_take_call(&r);
     http_conn_close(r.conn, &r.io);
     r.conn = NULL;
-    struct parcel *closed = (struct parcel *)(void *)r.to_core.first;
+    struct rpc_msg *closed = (struct rpc_msg *)(void *)r.to_core.first;
     ck_assert_ptr_nonnull(closed);
-    ck_assert_int_eq(closed->kind, PARCEL_CLOSED);
+    ck_assert_int_eq(closed->kind, RPC_CLOSED);
     ck_assert_uint_eq(closed->conn, 42);
     ck_assert_ptr_null(closed->mail.next);
-    parcel_free(&call->parcel);
+    rpc_free(&api_request->rpc);
     rig_fini(&r);
 }
 END_TEST
@@ -90,14 +90,14 @@ START_TEST(the_core_forgets_a_call_whose_client_was_told_an_end)
     struct rig r;
     rig_init(&r);
     rig_send_text(&r, "GET /call HTTP/1.1\r\n" HOST "\r\n");
-    struct call *call = rig_take_call(&r);
+    struct api_request *api_request = rig_take_call(&r);
     http_conn_end(r.conn, 503, &r.io);
     http_conn_close(r.conn, &r.io);
     r.conn = NULL;
-    struct parcel *closed = (struct parcel *)(void *)r.to_core.first;
+    struct rpc_msg *closed = (struct rpc_msg *)(void *)r.to_core.first;
     ck_assert_ptr_nonnull(closed);
-    ck_assert_int_eq(closed->kind, PARCEL_CLOSED);
-    parcel_free(&call->parcel);
+    ck_assert_int_eq(closed->kind, RPC_CLOSED);
+    rpc_free(&api_request->rpc);
     rig_fini(&r);
 }
 END_TEST
@@ -107,9 +107,9 @@ START_TEST(a_new_core_ends_a_waiting_request_with_an_error)
     struct rig r;
     rig_init(&r);
     rig_send_text(&r, "GET /call HTTP/1.1\r\n" HOST "\r\n");
-    parcel_free(&rig_take_call(&r)->parcel);
-    struct parcel *close = mem_calloc(1, sizeof *close);
-    close->kind = PARCEL_CLOSE;
+    rpc_free(&rig_take_call(&r)->rpc);
+    struct rpc_msg *close = mem_calloc(1, sizeof *close);
+    close->kind = RPC_CLOSE;
     http_conn_deliver(r.conn, close, &r.io);
     ck_assert_str_eq(rig_written(&r), "HTTP/1.1 503 Service Unavailable\r\n"
                                       "Connection: close\r\nContent-Length: 6\r\n\r\n"
@@ -164,7 +164,7 @@ START_TEST(the_connection_is_kept_as_the_client_wishes)
 }
 END_TEST
 
-START_TEST(head_and_options_never_reach_a_door)
+START_TEST(head_and_options_never_reach_a_protocol)
 {
     struct rig r;
     rig_init(&r);
@@ -218,7 +218,7 @@ START_TEST(deadlines_are_named_and_kept)
     ck_assert_uint_eq(http_conn_deadline(r.conn), begin + LIMIT_HTTP_IDLE_MS);
     rig_wait(&r, 5);
     rig_send_text(&r, "POST /a HTTP/1.1\r\n");
-    ck_assert_uint_eq(http_conn_deadline(r.conn), begin + 5 + LIMIT_HTTP_HEAD_MS);
+    ck_assert_uint_eq(http_conn_deadline(r.conn), begin + 5 + LIMIT_HTTP_HEADER_MS);
     rig_wait(&r, 5);
     rig_send_text(&r, HOST "Content-Length: 9\r\n\r\nabc");
     ck_assert_uint_eq(http_conn_deadline(r.conn), begin + 5 + LIMIT_HTTP_REQUEST_MS);
@@ -252,7 +252,7 @@ suite_server(void)
         a_new_core_ends_a_waiting_request_with_an_error,
         a_client_can_wait_for_leave_to_send_its_body,
         the_connection_is_kept_as_the_client_wishes,
-        head_and_options_never_reach_a_door,
+        head_and_options_never_reach_a_protocol,
         pages_of_other_origins_can_be_let_in,
         deadlines_are_named_and_kept,
     };

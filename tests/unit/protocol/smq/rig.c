@@ -23,7 +23,7 @@ set_key(struct access_key *key, const char *id, const char *secret, const char *
 void
 rig_init(struct rig *r)
 {
-    static const struct http_door *const doors[] = {&http_door_smq};
+    static const struct http_handler *const protocols[] = {&http_handler_smq};
     *r = (struct rig){.key = "id1", .secret = "secret1"};
     r->keys = access_keys_new(2);
     set_key(&r->keys->keys[0], "reader", "other", "*:inspect mine*:consume");
@@ -33,7 +33,7 @@ rig_init(struct rig *r)
     memcpy(r->keys->keys[0].secret[1], "secret2", 7);
     r->keys->keys[0].until_ms = RIG_MS + 1000;
     access_keys_sort(r->keys);
-    http_site_init(&r->site, doors, 1, NULL, 1);
+    http_context_init(&r->site, protocols, 1, NULL, 1);
     r->io = (struct http_io){.now_ms = 1,
                              .wall_ms = RIG_MS,
                              .keys = r->keys,
@@ -47,8 +47,8 @@ void
 rig_fini(struct rig *r)
 {
     http_conn_close(r->conn, &r->io);
-    parcel_chain_free(&r->to_core);
-    http_site_fini(&r->site);
+    rpc_list_free(&r->to_core);
+    http_context_fini(&r->site);
     access_keys_put(r->keys);
     bytes_fini(&r->out);
 }
@@ -57,25 +57,25 @@ void
 rig_send(struct rig *r, const char *request)
 {
     bytes_clear(&r->out);
-    ck_assert_uint_eq(http_conn_take(r->conn, slice_from_text(request), &r->io),
+    ck_assert_uint_eq(http_conn_parse(r->conn, slice_from_text(request), &r->io),
                       strlen(request));
 }
 
-struct call *
+struct api_request *
 rig_take_call(struct rig *r)
 {
-    struct parcel *parcel = (struct parcel *)(void *)r->to_core.first;
-    if (parcel == NULL)
+    struct rpc_msg *rpc = (struct rpc_msg *)(void *)r->to_core.first;
+    if (rpc == NULL)
         return NULL;
-    ck_assert_int_eq(parcel->kind, PARCEL_CALL);
-    ck_assert_uint_eq(parcel->conn, 42);
-    ck_assert_ptr_null(parcel->mail.next);
-    ck_assert(r->is_swept || travels_up(parcel));
-    r->to_core = (struct mail_chain){NULL, NULL};
-    return (struct call *)(void *)parcel;
+    ck_assert_int_eq(rpc->kind, RPC_API_REQUEST);
+    ck_assert_uint_eq(rpc->conn, 42);
+    ck_assert_ptr_null(rpc->mail.next);
+    ck_assert(r->is_swept || travels_up(rpc));
+    r->to_core = (struct mail_list){NULL, NULL};
+    return (struct api_request *)(void *)rpc;
 }
 
-struct call *
+struct api_request *
 rig_ask(struct rig *r, const char *first, const char *headers, const char *body)
 {
     char method[16];
@@ -110,10 +110,10 @@ rig_ask(struct rig *r, const char *first, const char *headers, const char *body)
 }
 
 void
-rig_answer(struct rig *r, struct call *call)
+rig_reply(struct rig *r, struct api_request *api_request)
 {
     bytes_clear(&r->out);
-    http_conn_deliver(r->conn, &call->parcel, &r->io);
+    http_conn_deliver(r->conn, &api_request->rpc, &r->io);
 }
 
 unsigned
@@ -123,7 +123,7 @@ rig_status(struct rig *r)
 }
 
 const char *
-rig_head(struct rig *r)
+rig_header(struct rig *r)
 {
     return text_of(&r->out);
 }
@@ -148,10 +148,10 @@ const char *
 rig_error(struct rig *r, const char *first, const char *headers, const char *body)
 {
     static char text[100];
-    struct call *call = rig_ask(r, first, headers, body);
-    if (call != NULL) { /* a wrong argument: the queue is there */
-        ck_assert_int_eq(call->verb, CALL_QUEUE_GET);
-        rig_answer(r, call);
+    struct api_request *api_request = rig_ask(r, first, headers, body);
+    if (api_request != NULL) { /* a wrong argument: the queue is there */
+        ck_assert_int_eq(api_request->operation, API_QUEUE_GET);
+        rig_reply(r, api_request);
     }
     const char *code = strstr(rig_body(r), "<Code>");
     ck_assert_ptr_nonnull(code);
@@ -161,11 +161,11 @@ rig_error(struct rig *r, const char *first, const char *headers, const char *bod
 }
 
 static void
-describe_entries(const struct call *call, struct bytes *out)
+describe_entries(const struct api_request *api_request, struct bytes *out)
 {
-    for (unsigned i = 0; i < call->entries; i++) {
-        if (call->verb == CALL_SEND) {
-            const struct call_send *s = &call->send[i];
+    for (unsigned i = 0; i < api_request->entries; i++) {
+        if (api_request->operation == API_SEND) {
+            const struct api_send *s = &api_request->send[i];
             bytes_printf(out, " \"%.*s\"", (int)s->publish.body->size,
                          (const char *)s->publish.body->data);
             if (s->has_delay)
@@ -173,33 +173,36 @@ describe_entries(const struct call *call, struct bytes *out)
             if (s->priority != 0)
                 bytes_printf(out, " priority %u", s->priority);
         }
-        if (call->verb == CALL_DELETE || call->verb == CALL_EXTEND)
-            bytes_printf(out, " %02x-%u", call->handles[i].id.b[15],
-                         call->handles[i].lease);
-        if (call->verb == CALL_EXTEND)
-            bytes_printf(out, " for %u", call->handle_secs[i]);
+        if (api_request->operation == API_DELETE ||
+            api_request->operation == API_EXTEND)
+            bytes_printf(out, " %02x-%u", api_request->handles[i].id.b[15],
+                         api_request->handles[i].lease);
+        if (api_request->operation == API_EXTEND)
+            bytes_printf(out, " for %u", api_request->handle_secs[i]);
     }
 }
 
 const char *
-rig_describe(const struct call *call)
+rig_describe(const struct api_request *api_request)
 {
     static const char *const verbs[] = {"send",    "receive", "peek",   "delete",
                                         "extend",  "create",  "set",    "get",
                                         "discard", "list",    "sources"};
     static char text[500];
     struct bytes out = {0};
-    bytes_printf(&out, "%s %.*s", verbs[call->verb], call->queue_size, call->queue);
-    describe_entries(call, &out);
-    if (call->verb == CALL_RECEIVE || call->verb == CALL_PEEK)
-        bytes_printf(&out, " %u", call->entries);
-    if (call->has_wait)
-        bytes_printf(&out, " wait %u", call->wait_secs);
-    for (unsigned i = 0; i < call->setting_count; i++)
-        bytes_printf(&out, " %u", (unsigned)call->settings[i].value);
-    if (call->verb == CALL_QUEUE_LIST)
-        bytes_printf(&out, "%u of %.*s* after %.*s", call->count, call->prefix_size,
-                     call->prefix, call->after_size, call->after);
+    bytes_printf(&out, "%s %.*s", verbs[api_request->operation],
+                 api_request->queue_size, api_request->queue);
+    describe_entries(api_request, &out);
+    if (api_request->operation == API_RECEIVE || api_request->operation == API_PEEK)
+        bytes_printf(&out, " %u", api_request->entries);
+    if (api_request->has_wait)
+        bytes_printf(&out, " wait %u", api_request->wait_secs);
+    for (unsigned i = 0; i < api_request->setting_count; i++)
+        bytes_printf(&out, " %u", (unsigned)api_request->settings[i].value);
+    if (api_request->operation == API_QUEUE_LIST)
+        bytes_printf(&out, "%u of %.*s* after %.*s", api_request->count,
+                     api_request->prefix_size, api_request->prefix,
+                     api_request->after_size, api_request->after);
     snprintf(text, sizeof text, "%s", text_of(&out));
     bytes_fini(&out);
     return text;

@@ -12,11 +12,11 @@
 #define RIG_MS   1797510343000
 
 struct rig {
-    struct http_site site;
+    struct http_context site;
     struct http_conn *conn;
     struct http_io io;
     struct bytes out;
-    struct mail_chain to_core;
+    struct mail_list to_core;
     struct access_keys *keys;
     /* For what rig_ask() signs; they begin with those of id1. */
     const char *key;
@@ -30,19 +30,19 @@ void rig_fini(struct rig *r);
 void rig_send(struct rig *r, const char *request);
 /* A signed request. headers: more of them, each with its CR LF. NULL: the door answered
  * by itself. */
-struct call *
+struct api_request *
 rig_ask(struct rig *r, const char *first, const char *headers, const char *body);
-struct call *rig_take_call(struct rig *r);
+struct api_request *rig_take_call(struct rig *r);
 /* The core's reply; takes the call. */
-void rig_answer(struct rig *r, struct call *call);
+void rig_reply(struct rig *r, struct api_request *api_request);
 /* The last response: its status, and its body without the first line and namespace. */
 unsigned rig_status(struct rig *r);
 const char *rig_body(struct rig *r);
-const char *rig_head(struct rig *r);
+const char *rig_header(struct rig *r);
 /* "STATUS Code" of the error that a request is answered with at once. */
 const char *
 rig_error(struct rig *r, const char *first, const char *headers, const char *body);
 /* What a call asks for, in one line. */
-const char *rig_describe(const struct call *call);
+const char *rig_describe(const struct api_request *api_request);
 
 #endif

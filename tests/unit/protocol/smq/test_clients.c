@@ -238,10 +238,11 @@ START_TEST(what_clients_send_is_understood)
         struct rig r;
         rig_init(&r);
         rig_send(&r, requests[i].request);
-        struct call *call = rig_take_call(&r);
-        ck_assert_msg(call != NULL, "%s\n%s", requests[i].request, rig_head(&r));
-        ck_assert_str_eq(rig_describe(call), requests[i].call);
-        parcel_free(&call->parcel);
+        struct api_request *api_request = rig_take_call(&r);
+        ck_assert_msg(api_request != NULL, "%s\n%s", requests[i].request,
+                      rig_header(&r));
+        ck_assert_str_eq(rig_describe(api_request), requests[i].call);
+        rpc_free(&api_request->rpc);
         rig_fini(&r);
     }
 }

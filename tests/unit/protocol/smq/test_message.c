@@ -14,18 +14,19 @@ START_TEST(a_message_is_sent_as_it_was_meant)
 {
     struct rig r;
     rig_init(&r);
-    struct call *call =
+    struct api_request *api_request =
         rig_ask(&r, SEND, "",
                 "<Message> <Unknown><MessageBody>x</MessageBody></Unknown>"
                 "<Priority> 16 </Priority>"
                 "<MessageBody> \"a\" &lt;b&gt;\n&#x1F49A;</MessageBody>"
                 "<DelaySeconds>604800</DelaySeconds></Message>");
-    ck_assert_str_eq(rig_describe(call), "send q \" \\\"a\\\" <b>\\n\xf0\x9f\x92\x9a\" "
-                                         "delay 604800 priority 16");
-    ck_assert_uint_eq(call->send[0].publish.fields.type, 1);
-    ck_assert_uint_eq(call->send[0].counted_bytes, 13);
-    call->results[0].id = id;
-    rig_answer(&r, call);
+    ck_assert_str_eq(rig_describe(api_request),
+                     "send q \" \\\"a\\\" <b>\\n\xf0\x9f\x92\x9a\" "
+                     "delay 604800 priority 16");
+    ck_assert_uint_eq(api_request->send[0].publish.fields.type, 1);
+    ck_assert_uint_eq(api_request->send[0].counted_bytes, 13);
+    api_request->results[0].id = id;
+    rig_reply(&r, api_request);
     ck_assert_uint_eq(rig_status(&r), 201);
     ck_assert_str_eq(
         rig_body(&r),
@@ -43,12 +44,12 @@ START_TEST(a_batch_is_answered_in_its_order)
     static const char two[] =
         "<Messages><Message><MessageBody>a</MessageBody></Message>"
         "<Message><MessageBody/></Message></Messages>";
-    struct call *call = rig_ask(&r, SEND, "", two);
-    ck_assert_str_eq(rig_describe(call), "send q \"a\" \"\"");
-    ck_assert_uint_eq(call->flags, CALL_IS_WHOLE);
-    call->results[0].id = id;
-    call->results[1].code = 210;
-    rig_answer(&r, call);
+    struct api_request *api_request = rig_ask(&r, SEND, "", two);
+    ck_assert_str_eq(rig_describe(api_request), "send q \"a\" \"\"");
+    ck_assert_uint_eq(api_request->flags, API_IS_ATOMIC);
+    api_request->results[0].id = id;
+    api_request->results[1].code = 210;
+    rig_reply(&r, api_request);
     ck_assert_uint_eq(rig_status(&r), 500);
     ck_assert_str_eq(rig_body(&r),
                      "<Messages><Message>"
@@ -57,14 +58,14 @@ START_TEST(a_batch_is_answered_in_its_order)
                      "</Message><Message><ErrorCode>InternalError</ErrorCode>"
                      "<ErrorMessage>Max allowed message count exceeded."
                      "</ErrorMessage></Message></Messages>\n");
-    call = rig_ask(&r, SEND, "", two);
-    call->code = FAILURE_BODY_SIZE;
-    rig_answer(&r, call);
+    api_request = rig_ask(&r, SEND, "", two);
+    api_request->code = FAILURE_BODY_SIZE;
+    rig_reply(&r, api_request);
     ck_assert_uint_eq(rig_status(&r), 400);
     ck_assert_ptr_nonnull(strstr(rig_body(&r), "<Code>InvalidArgument</Code>"));
-    call = rig_ask(&r, SEND, "", two);
-    call->code = FAILURE_REQUEST_SIZE;
-    rig_answer(&r, call);
+    api_request = rig_ask(&r, SEND, "", two);
+    api_request->code = FAILURE_REQUEST_SIZE;
+    rig_reply(&r, api_request);
     ck_assert_uint_eq(rig_status(&r), 400);
     ck_assert_ptr_nonnull(strstr(rig_body(&r), failure_text(FAILURE_REQUEST_SIZE)));
     rig_fini(&r);
@@ -73,11 +74,11 @@ END_TEST
 
 /* One message for a call that received or peeked it. json: as the core has its body. */
 static void
-give(struct call *call, const char *json)
+give(struct api_request *api_request, const char *json)
 {
-    call->messages = mem_calloc(1, sizeof *call->messages);
-    call->message_count = 1;
-    *call->messages = (struct call_message){
+    api_request->messages = mem_calloc(1, sizeof *api_request->messages);
+    api_request->message_count = 1;
+    *api_request->messages = (struct api_message){
         .handle = {id, 7},
         .body = blob_copy(slice_from_text(json)),
         .fields.body_size = (uint32_t)strlen(json),
@@ -93,11 +94,12 @@ START_TEST(a_received_message_has_all_its_attributes)
 {
     struct rig r;
     rig_init(&r);
-    struct call *call = rig_ask(&r, "GET " MESSAGES "?waitSeconds=30", "", "");
-    ck_assert_str_eq(rig_describe(call), "receive q 1 wait 30");
-    give(call, "<\\u0041 \\\"");
-    call->messages->first_ms = 1000000000002;
-    rig_answer(&r, call);
+    struct api_request *api_request =
+        rig_ask(&r, "GET " MESSAGES "?waitSeconds=30", "", "");
+    ck_assert_str_eq(rig_describe(api_request), "receive q 1 wait 30");
+    give(api_request, "<\\u0041 \\\"");
+    api_request->messages->first_ms = 1000000000002;
+    rig_reply(&r, api_request);
     ck_assert_uint_eq(rig_status(&r), 200);
     ck_assert_str_eq(
         rig_body(&r),
@@ -117,11 +119,11 @@ START_TEST(a_peeked_message_has_no_handle)
 {
     struct rig r;
     rig_init(&r);
-    struct call *call =
+    struct api_request *api_request =
         rig_ask(&r, "GET " MESSAGES "?PeekOnly=true&NumOfMessages=16", "", "");
-    ck_assert_str_eq(rig_describe(call), "peek q 16 wait 0");
-    give(call, "");
-    rig_answer(&r, call);
+    ck_assert_str_eq(rig_describe(api_request), "peek q 16 wait 0");
+    give(api_request, "");
+    rig_reply(&r, api_request);
     ck_assert_str_eq(
         rig_body(&r),
         "<Messages><Message>"
@@ -144,10 +146,10 @@ START_TEST(a_body_that_xml_cannot_carry_comes_in_base64)
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         struct rig r;
         rig_init(&r);
-        struct call *call = rig_ask(&r, "GET " MESSAGES, "", "");
-        ck_assert_str_eq(rig_describe(call), "receive q 1");
-        give(call, cases[i].json);
-        rig_answer(&r, call);
+        struct api_request *api_request = rig_ask(&r, "GET " MESSAGES, "", "");
+        ck_assert_str_eq(rig_describe(api_request), "receive q 1");
+        give(api_request, cases[i].json);
+        rig_reply(&r, api_request);
         char wanted[200];
         snprintf(wanted, sizeof wanted,
                  "<MessageBody>%s</MessageBody>"
@@ -163,17 +165,17 @@ START_TEST(no_message_is_an_error)
 {
     struct rig r;
     rig_init(&r);
-    rig_answer(&r, rig_ask(&r, "GET " MESSAGES, "", ""));
+    rig_reply(&r, rig_ask(&r, "GET " MESSAGES, "", ""));
     ck_assert_uint_eq(rig_status(&r), 404);
-    const char *id_in_head = strstr(rig_head(&r), "x-mns-request-id: ");
-    ck_assert_ptr_nonnull(id_in_head);
+    const char *id_in_header = strstr(rig_header(&r), "x-mns-request-id: ");
+    ck_assert_ptr_nonnull(id_in_header);
     char wanted[400];
     snprintf(wanted, sizeof wanted,
              "<Error><Code>MessageNotExist</Code><Message>Message not exist.</Message>"
              "<RequestId>%.24s</RequestId><HostId>http://localhost:8100</HostId>"
              "</Error>\n",
-             id_in_head + strlen("x-mns-request-id: "));
-    ck_assert_ptr_nonnull(strstr(rig_head(&r),
+             id_in_header + strlen("x-mns-request-id: "));
+    ck_assert_ptr_nonnull(strstr(rig_header(&r),
                                  "\r\nx-mns-version: 2015-06-06\r\n"
                                  "Content-Type: text/xml;charset=utf-8\r\n"));
     ck_assert_str_eq(rig_body(&r), wanted);
@@ -185,23 +187,23 @@ START_TEST(a_handle_deletes_and_gets_more_time)
 {
     struct rig r;
     rig_init(&r);
-    struct call *call =
+    struct api_request *api_request =
         rig_ask(&r, "DELETE " MESSAGES "?receiptHandle=" HANDLE, "", "");
-    ck_assert_str_eq(rig_describe(call), "delete q ff-7");
-    rig_answer(&r, call);
+    ck_assert_str_eq(rig_describe(api_request), "delete q ff-7");
+    rig_reply(&r, api_request);
     ck_assert_str_eq(rig_body(&r), "");
     ck_assert_uint_eq(rig_status(&r), 204);
-    call = rig_ask(&r, "DELETE " MESSAGES "?receiptHandle=" HANDLE, "", "");
-    call->results[0].code = FAILURE_GONE;
-    rig_answer(&r, call);
+    api_request = rig_ask(&r, "DELETE " MESSAGES "?receiptHandle=" HANDLE, "", "");
+    api_request->results[0].code = FAILURE_GONE;
+    rig_reply(&r, api_request);
     ck_assert_ptr_nonnull(strstr(rig_body(&r), "<Code>MessageNotExist</Code>"));
-    call = rig_ask(&r, "PUT " MESSAGES "?receiptHandle=" HANDLE "&visibilityTimeout=9",
-                   "", "");
-    ck_assert_str_eq(rig_describe(call), "extend q ff-7 for 9");
-    ck_assert_uint_eq(call->flags, CALL_RENEWS);
-    call->results[0].lease = 8;
-    call->results[0].until_ms = 1000000000009;
-    rig_answer(&r, call);
+    api_request = rig_ask(
+        &r, "PUT " MESSAGES "?receiptHandle=" HANDLE "&visibilityTimeout=9", "", "");
+    ck_assert_str_eq(rig_describe(api_request), "extend q ff-7 for 9");
+    ck_assert_uint_eq(api_request->flags, API_RENEWS);
+    api_request->results[0].lease = 8;
+    api_request->results[0].until_ms = 1000000000009;
+    rig_reply(&r, api_request);
     ck_assert_str_eq(
         rig_body(&r),
         "<ChangeVisibility>"
@@ -216,15 +218,15 @@ START_TEST(of_many_handles_those_that_failed_are_told)
 {
     struct rig r;
     rig_init(&r);
-    struct call *call =
+    struct api_request *api_request =
         rig_ask(&r, "DELETE " MESSAGES, "",
                 "<ReceiptHandles><ReceiptHandle>" HANDLE "</ReceiptHandle>"
                 "<ReceiptHandle>&lt;</ReceiptHandle><ReceiptHandle>" HANDLE
                 "</ReceiptHandle></ReceiptHandles>");
-    ck_assert_str_eq(rig_describe(call), "delete q ff-7 00-0 ff-7");
-    call->results[1].code = FAILURE_GONE;
-    call->results[2].code = FAILURE_NO_LEASE;
-    rig_answer(&r, call);
+    ck_assert_str_eq(rig_describe(api_request), "delete q ff-7 00-0 ff-7");
+    api_request->results[1].code = FAILURE_GONE;
+    api_request->results[2].code = FAILURE_NO_LEASE;
+    rig_reply(&r, api_request);
     ck_assert_uint_eq(rig_status(&r), 404);
     ck_assert_str_eq(
         rig_body(&r),
@@ -308,10 +310,10 @@ START_TEST(a_queue_that_is_not_there_is_told_before_a_wrong_argument)
 {
     struct rig r;
     rig_init(&r);
-    struct call *call = rig_ask(&r, SEND, "", "<Message/>");
-    ck_assert_int_eq(call->verb, CALL_QUEUE_GET);
-    call->code = FAILURE_NO_QUEUE;
-    rig_answer(&r, call);
+    struct api_request *api_request = rig_ask(&r, SEND, "", "<Message/>");
+    ck_assert_int_eq(api_request->operation, API_QUEUE_GET);
+    api_request->code = FAILURE_NO_QUEUE;
+    rig_reply(&r, api_request);
     ck_assert_uint_eq(rig_status(&r), 404);
     ck_assert_ptr_nonnull(strstr(rig_body(&r), "<Code>QueueNotExist</Code>"));
     rig_fini(&r);
@@ -334,19 +336,19 @@ START_TEST(a_request_without_memory_fails_alone)
     struct rig r;
     rig_init(&r);
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
-        struct call *call = NULL;
+        struct api_request *api_request = NULL;
         uint64_t nth = 0;
-        while (call == NULL) {
+        while (api_request == NULL) {
             r.is_swept = true;
             mem_fail_at(++nth);
-            call = rig_ask(&r, cases[i].request, "", cases[i].body);
+            api_request = rig_ask(&r, cases[i].request, "", cases[i].body);
             mem_fail_at(0);
-            if (call == NULL)
+            if (api_request == NULL)
                 ck_assert_ptr_nonnull(
                     strstr(rig_body(&r), "<Code>InternalError</Code>"));
         }
         ck_assert_uint_gt(nth, 1);
-        parcel_free(&call->parcel);
+        rpc_free(&api_request->rpc);
         rig_fini(&r);
         rig_init(&r);
     }
@@ -365,9 +367,9 @@ START_TEST(the_namespace_has_a_trailing_slash_only_in_requests)
     for (size_t i = 0; i < COUNT_OF(requests); i++) {
         struct rig r;
         rig_init(&r);
-        struct call *call = rig_ask(&r, SEND, "", requests[i]);
-        ck_assert_str_eq(rig_describe(call), "send q \"a\"");
-        rig_answer(&r, call);
+        struct api_request *api_request = rig_ask(&r, SEND, "", requests[i]);
+        ck_assert_str_eq(rig_describe(api_request), "send q \"a\"");
+        rig_reply(&r, api_request);
         /* rig_body() removes the namespace only if it has no trailing slash. */
         ck_assert_ptr_null(strstr(rig_body(&r), "xmlns"));
         rig_fini(&r);

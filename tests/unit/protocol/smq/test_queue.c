@@ -5,29 +5,29 @@ START_TEST(a_queue_is_made_with_all_attributes)
 {
     struct rig r;
     rig_init(&r);
-    struct call *call =
+    struct api_request *api_request =
         rig_ask(&r, "PUT /queues/a-1", "",
                 "<Queue><DelaySeconds>604800</DelaySeconds><Other>1</Other>"
                 "<PollingWaitSeconds>30</PollingWaitSeconds></Queue>");
-    ck_assert_str_eq(rig_describe(call), "create a-1 604800 65536 345600 30 30");
-    ck_assert_int_eq(call->settings[0].id, SETTING_DELAY_SECS);
-    ck_assert_int_eq(call->settings[1].id, SETTING_MAX_MESSAGE_BYTES);
-    ck_assert_int_eq(call->settings[2].id, SETTING_RETENTION_SECS);
-    ck_assert_int_eq(call->settings[3].id, SETTING_LEASE_SECS);
-    ck_assert_int_eq(call->settings[4].id, SETTING_WAIT_SECS);
-    call->is_new = true;
-    rig_answer(&r, call);
+    ck_assert_str_eq(rig_describe(api_request), "create a-1 604800 65536 345600 30 30");
+    ck_assert_int_eq(api_request->settings[0].id, SETTING_DELAY_SECS);
+    ck_assert_int_eq(api_request->settings[1].id, SETTING_MAX_MESSAGE_BYTES);
+    ck_assert_int_eq(api_request->settings[2].id, SETTING_RETENTION_SECS);
+    ck_assert_int_eq(api_request->settings[3].id, SETTING_LEASE_SECS);
+    ck_assert_int_eq(api_request->settings[4].id, SETTING_WAIT_SECS);
+    api_request->is_new = true;
+    rig_reply(&r, api_request);
     ck_assert_uint_eq(rig_status(&r), 201);
     ck_assert_ptr_nonnull(
-        strstr(rig_head(&r), "\r\nLocation: http://localhost:8100/queues/a-1\r\n"));
+        strstr(rig_header(&r), "\r\nLocation: http://localhost:8100/queues/a-1\r\n"));
     ck_assert_str_eq(rig_body(&r), "");
-    rig_answer(&r, rig_ask(&r, "PUT /queues/a-1", "X-Forwarded-Proto: https\r\n", ""));
+    rig_reply(&r, rig_ask(&r, "PUT /queues/a-1", "X-Forwarded-Proto: https\r\n", ""));
     ck_assert_uint_eq(rig_status(&r), 204);
     ck_assert_ptr_nonnull(
-        strstr(rig_head(&r), "\r\nLocation: https://localhost:8100/queues/a-1\r\n"));
-    call = rig_ask(&r, "PUT /queues/a-1", "", "");
-    call->code = FAILURE_QUEUE_DIFFERS;
-    rig_answer(&r, call);
+        strstr(rig_header(&r), "\r\nLocation: https://localhost:8100/queues/a-1\r\n"));
+    api_request = rig_ask(&r, "PUT /queues/a-1", "", "");
+    api_request->code = FAILURE_QUEUE_DIFFERS;
+    rig_reply(&r, api_request);
     ck_assert_uint_eq(rig_status(&r), 409);
     ck_assert_ptr_nonnull(strstr(rig_body(&r), "<Code>QueueAlreadyExist</Code>"));
     rig_fini(&r);
@@ -38,12 +38,12 @@ START_TEST(only_named_attributes_change)
 {
     struct rig r;
     rig_init(&r);
-    struct call *call =
+    struct api_request *api_request =
         rig_ask(&r, "PUT /queues/a?metaOverride=True", "",
                 "<Queue><VisibilityTimeout>1</VisibilityTimeout></Queue>");
-    ck_assert_str_eq(rig_describe(call), "set a 1");
-    ck_assert_int_eq(call->settings[0].id, SETTING_LEASE_SECS);
-    rig_answer(&r, call);
+    ck_assert_str_eq(rig_describe(api_request), "set a 1");
+    ck_assert_int_eq(api_request->settings[0].id, SETTING_LEASE_SECS);
+    rig_reply(&r, api_request);
     ck_assert_uint_eq(rig_status(&r), 204);
     rig_fini(&r);
 }
@@ -53,12 +53,15 @@ START_TEST(a_queue_is_shown)
 {
     struct rig r;
     rig_init(&r);
-    struct call *call = rig_ask(&r, "GET /queues/a_b.c", "", "");
-    call->info = mem_calloc(1, sizeof *call->info);
-    *call->info = (struct call_queue){
-        .created_ms = 1999, .changed_ms = 2000, .waiting = 3, .delayed = 4, .held = 5};
-    call->info->settings[SETTING_LEASE_SECS] = 30;
-    rig_answer(&r, call);
+    struct api_request *api_request = rig_ask(&r, "GET /queues/a_b.c", "", "");
+    api_request->info = mem_calloc(1, sizeof *api_request->info);
+    *api_request->info = (struct api_queue){.created_ms = 1999,
+                                            .changed_ms = 2000,
+                                            .waiting = 3,
+                                            .delayed = 4,
+                                            .in_flight = 5};
+    api_request->info->settings[SETTING_LEASE_SECS] = 30;
+    rig_reply(&r, api_request);
     ck_assert_uint_eq(rig_status(&r), 200);
     ck_assert_str_eq(rig_body(&r),
                      "<Queue><QueueName>a_b.c</QueueName><CreateTime>1</CreateTime>"
@@ -80,10 +83,10 @@ START_TEST(a_queue_that_is_not_there_can_be_deleted)
     struct rig r;
     rig_init(&r);
     for (uint16_t code = 0; code <= FAILURE_NO_QUEUE; code += FAILURE_NO_QUEUE) {
-        struct call *call = rig_ask(&r, "DELETE /queues/a", "", "");
-        ck_assert_str_eq(rig_describe(call), "discard a");
-        call->code = code;
-        rig_answer(&r, call);
+        struct api_request *api_request = rig_ask(&r, "DELETE /queues/a", "", "");
+        ck_assert_str_eq(rig_describe(api_request), "discard a");
+        api_request->code = code;
+        rig_reply(&r, api_request);
         ck_assert_uint_eq(rig_status(&r), 204);
     }
     rig_fini(&r);
@@ -94,22 +97,22 @@ START_TEST(queues_are_listed_in_pages)
 {
     struct rig r;
     rig_init(&r);
-    struct call *call = rig_ask(&r, "GET /queues/",
-                                "x-mns-marker: a1\r\nx-mns-prefix: a\r\n"
-                                "x-mns-ret-number: 2\r\n",
-                                "");
-    ck_assert_str_eq(rig_describe(call), "list 2 of a* after a1");
-    bytes_put_text(&call->names, "\2a2\3a34");
-    call->has_more = true;
-    rig_answer(&r, call);
+    struct api_request *api_request = rig_ask(&r, "GET /queues/",
+                                              "x-mns-marker: a1\r\nx-mns-prefix: a\r\n"
+                                              "x-mns-ret-number: 2\r\n",
+                                              "");
+    ck_assert_str_eq(rig_describe(api_request), "list 2 of a* after a1");
+    bytes_put_text(&api_request->names, "\2a2\3a34");
+    api_request->has_more = true;
+    rig_reply(&r, api_request);
     ck_assert_str_eq(
         rig_body(&r),
         "<Queues><Queue><QueueURL>http://localhost:8100/queues/a2</QueueURL></Queue>"
         "<Queue><QueueURL>http://localhost:8100/queues/a34</QueueURL></Queue>"
         "<NextMarker>a34</NextMarker></Queues>\n");
-    call = rig_ask(&r, "GET /queues", "", "");
-    ck_assert_str_eq(rig_describe(call), "list 1000 of * after ");
-    rig_answer(&r, call);
+    api_request = rig_ask(&r, "GET /queues", "", "");
+    ck_assert_str_eq(rig_describe(api_request), "list 1000 of * after ");
+    rig_reply(&r, api_request);
     ck_assert_str_eq(rig_body(&r), "<Queues></Queues>\n");
     rig_fini(&r);
 }
@@ -152,11 +155,11 @@ START_TEST(wrong_names_paths_and_attributes_are_told)
                       wrong[i].request, wrong[i].body);
     }
     char request[200];
-    char *name = repeat("a", CALL_NAME_BYTES + 1);
+    char *name = repeat("a", API_NAME_BYTES + 1);
     snprintf(request, sizeof request, "PUT /queues/%s", name);
     ck_assert_str_eq(rig_error(&r, request, "", ""), "400 QueueNameLengthError");
     request[strlen(request) - 1] = 0;
-    parcel_free(&rig_ask(&r, request, "", "")->parcel);
+    rpc_free(&rig_ask(&r, request, "", "")->rpc);
     mem_free(name);
     rig_fini(&r);
 }
@@ -172,9 +175,9 @@ START_TEST(what_the_server_refuses_is_told_as_smq_tells_it)
     ck_assert_ptr_nonnull(strstr(rig_body(&r), "<Code>BadRequest</Code>"));
     rig_fini(&r);
     rig_init(&r);
-    parcel_free(&rig_ask(&r, "GET /queues/q/messages", "", "")->parcel);
-    struct parcel *close = mem_calloc(1, sizeof *close);
-    close->kind = PARCEL_CLOSE;
+    rpc_free(&rig_ask(&r, "GET /queues/q/messages", "", "")->rpc);
+    struct rpc_msg *close = mem_calloc(1, sizeof *close);
+    close->kind = RPC_CLOSE;
     http_conn_deliver(r.conn, close, &r.io);
     ck_assert_uint_eq(rig_status(&r), 503);
     ck_assert_ptr_nonnull(strstr(rig_body(&r), "<Code>InternalError</Code>"));

@@ -7,13 +7,13 @@ START_TEST(a_request_is_signed_with_one_of_the_secrets)
 {
     struct rig r;
     rig_init(&r);
-    parcel_free(&rig_ask(&r, GET, "", "")->parcel);
+    rpc_free(&rig_ask(&r, GET, "", "")->rpc);
     rig_fini(&r);
     rig_init(&r);
     r.secret = "secret2";
     ck_assert_str_eq(rig_error(&r, GET, "", ""), "403 SignatureDoesNotMatch");
     r.key = "reader";
-    parcel_free(&rig_ask(&r, GET, "", "")->parcel);
+    rpc_free(&rig_ask(&r, GET, "", "")->rpc);
     rig_fini(&r);
     rig_init(&r);
     r.key = "reader";
@@ -21,7 +21,7 @@ START_TEST(a_request_is_signed_with_one_of_the_secrets)
     r.io.wall_ms += 1000;
     ck_assert_str_eq(rig_error(&r, GET, "", ""), "403 SignatureDoesNotMatch");
     r.secret = "other";
-    parcel_free(&rig_ask(&r, GET, "", "")->parcel);
+    rpc_free(&rig_ask(&r, GET, "", "")->rpc);
     rig_fini(&r);
     rig_init(&r);
     r.key = "id";
@@ -34,9 +34,8 @@ START_TEST(the_signature_covers_headers_and_target)
 {
     struct rig r;
     rig_init(&r);
-    parcel_free(
-        &rig_ask(&r, "GET /queues", "x-mns-marker: a\r\nx-mns-prefix: b\r\n", "")
-             ->parcel);
+    rpc_free(
+        &rig_ask(&r, "GET /queues", "x-mns-marker: a\r\nx-mns-prefix: b\r\n", "")->rpc);
     rig_fini(&r);
     rig_init(&r);
     /* in another order than they are signed in, and in other letters */
@@ -128,17 +127,18 @@ START_TEST(a_key_does_what_its_rules_allow)
         rig_init(&r);
         r.key = "reader";
         r.secret = "other";
-        struct call *call = rig_ask(&r, cases[i].request, "", "");
-        ck_assert_msg((call != NULL) == cases[i].is_allowed, "%s", cases[i].request);
-        if (call == NULL) {
+        struct api_request *api_request = rig_ask(&r, cases[i].request, "", "");
+        ck_assert_msg((api_request != NULL) == cases[i].is_allowed, "%s",
+                      cases[i].request);
+        if (api_request == NULL) {
             ck_assert_ptr_nonnull(strstr(rig_body(&r), "<Code>AccessDenied</Code>"));
-        } else if (call->verb == CALL_QUEUE_LIST) {
-            ck_assert_uint_eq(access_rights(call->viewer, slice_of("q", 1)),
+        } else if (api_request->operation == API_QUEUE_LIST) {
+            ck_assert_uint_eq(access_permissions(api_request->viewer, slice_of("q", 1)),
                               ACCESS_INSPECT);
-            ck_assert_uint_eq(call->viewer->secret_size[0], 0);
+            ck_assert_uint_eq(api_request->viewer->secret_size[0], 0);
         }
-        if (call != NULL)
-            parcel_free(&call->parcel);
+        if (api_request != NULL)
+            rpc_free(&api_request->rpc);
         rig_fini(&r);
     }
 }

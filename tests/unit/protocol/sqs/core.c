@@ -69,7 +69,7 @@ remove_message(struct core_queue *q, struct core_message *m)
 }
 
 static struct core_dedup *
-find_dedup(const struct core *core, struct core_queue *q, const struct call_send *send)
+find_dedup(const struct core *core, struct core_queue *q, const struct api_send *send)
 {
     for (size_t i = 0; i < q->dedup_count; i++)
         if (strlen(q->dedups[i].id) == send->dedup_size &&
@@ -92,21 +92,24 @@ add_dedup(const struct core *core, struct core_queue *q, const struct core_messa
 }
 
 static void
-send_one(struct core *core, struct core_queue *q, struct call *call, unsigned at)
+send_one(struct core *core,
+         struct core_queue *q,
+         struct api_request *api_request,
+         unsigned at)
 {
-    struct call_send *send = &call->send[at];
+    struct api_send *send = &api_request->send[at];
     if (send->counted_bytes > q->info.settings[SETTING_MAX_MESSAGE_BYTES]) {
-        call->results[at].code = FAILURE_BODY_SIZE;
+        api_request->results[at].code = FAILURE_BODY_SIZE;
         return;
     }
     if (send->is_body_dedup && q->info.settings[SETTING_CONTENT_DEDUP] == 0) {
-        call->results[at].code = FAILURE_NO_DEDUP;
+        api_request->results[at].code = FAILURE_NO_DEDUP;
         return;
     }
     struct core_dedup *known = send->dedup_size == 0 ? NULL : find_dedup(core, q, send);
     if (known != NULL) {
-        call->results[at].id = known->message;
-        call->results[at].sequence = known->sequence;
+        api_request->results[at].id = known->message;
+        api_request->results[at].sequence = known->sequence;
         return;
     }
     uint64_t delay = send->has_delay ? send->publish.fields.delay_secs
@@ -118,8 +121,8 @@ send_one(struct core *core, struct core_queue *q, struct call *call, unsigned at
     m.handle.id = uuid7_make(core->now_ms, 0, core->sequence * 0x9e3779b97f4a7c15u);
     blob_get(m.send.publish.body);
     core_add_message(q, &m);
-    call->results[at].id = m.handle.id;
-    call->results[at].sequence = m.sequence;
+    api_request->results[at].id = m.handle.id;
+    api_request->results[at].sequence = m.sequence;
     if (send->dedup_size > 0)
         add_dedup(core, q, &m);
 }
@@ -150,15 +153,15 @@ is_blocked(const struct core *core, const struct core_queue *q, size_t at)
 static void
 bring_back(struct core *core, struct core_queue *q)
 {
-    uint64_t most = q->info.settings[SETTING_MAX_DELIVERIES];
+    uint64_t max = q->info.settings[SETTING_MAX_DELIVERIES];
     for (size_t i = 0; i < q->count; i++) {
         struct core_message *m = &q->messages[i];
         if (!m->is_held || m->ready_ms > core->now_ms)
             continue;
-        struct core_queue *target =
-            find_queue(core, q->info.dead_letters_to, strlen(q->info.dead_letters_to));
+        struct core_queue *target = find_queue(core, q->info.dead_letter_queue,
+                                               strlen(q->info.dead_letter_queue));
         m->is_held = false;
-        if (target == NULL || most == 0 || m->deliveries < most)
+        if (target == NULL || max == 0 || m->deliveries < max)
             continue;
         struct core_message moved = *m;
         memcpy(moved.origin, q->name, sizeof(moved.origin));
@@ -169,18 +172,21 @@ bring_back(struct core *core, struct core_queue *q)
 }
 
 static void
-give(struct core *core, struct core_queue *q, struct core_message *m, struct call *call)
+give(struct core *core,
+     struct core_queue *q,
+     struct core_message *m,
+     struct api_request *api_request)
 {
     const struct publish_fields *p = &m->send.publish;
-    uint64_t secs =
-        call->has_lease ? call->lease_secs : q->info.settings[SETTING_LEASE_SECS];
+    uint64_t secs = api_request->has_lease ? api_request->lease_secs
+                                           : q->info.settings[SETTING_LEASE_SECS];
     m->is_held = true;
     m->handle.lease++;
     m->deliveries++;
     m->ready_ms = core->now_ms + secs * 1000;
     m->first_ms = m->first_ms == 0 ? core->now_ms : m->first_ms;
-    struct call_message *out = &call->messages[call->message_count++];
-    *out = (struct call_message){
+    struct api_message *out = &api_request->messages[api_request->message_count++];
+    *out = (struct api_message){
         .handle = m->handle,
         .body = blob_get(p->body),
         .fields.body_size =
@@ -195,30 +201,32 @@ give(struct core *core, struct core_queue *q, struct core_message *m, struct cal
         .first_ms = m->first_ms,
         .until_ms = m->ready_ms,
     };
-    memcpy(out->origin, m->origin, sizeof(out->origin));
+    memcpy(out->source_queue, m->origin, sizeof(out->source_queue));
 }
 
 static bool
-receive(struct core *core, struct core_queue *q, struct call *call)
+receive(struct core *core, struct core_queue *q, struct api_request *api_request)
 {
-    uint64_t wait =
-        call->has_wait ? call->wait_secs : q->info.settings[SETTING_WAIT_SECS];
+    uint64_t wait = api_request->has_wait ? api_request->wait_secs
+                                          : q->info.settings[SETTING_WAIT_SECS];
     size_t count = q->count;
     bring_back(core, q);
-    call->messages = mem_calloc(call->entries, sizeof *call->messages);
+    api_request->messages =
+        mem_calloc(api_request->entries, sizeof *api_request->messages);
     /* What is given together does not block each other: they are held from now on, so
      * whether one is free is looked at before any is given. */
     bool *is_free = mem_calloc(count + 1, sizeof *is_free);
     for (size_t i = 0; i < q->count; i++)
         is_free[i] = q->messages[i].ready_ms <= core->now_ms && !is_blocked(core, q, i);
-    for (size_t i = 0; i < q->count && call->message_count < call->entries; i++)
+    for (size_t i = 0;
+         i < q->count && api_request->message_count < api_request->entries; i++)
         if (is_free[i])
-            give(core, q, &q->messages[i], call);
+            give(core, q, &q->messages[i], api_request);
     mem_free(is_free);
-    if (call->message_count > 0 || wait == 0)
+    if (api_request->message_count > 0 || wait == 0)
         return true;
-    mem_free(call->messages);
-    call->messages = NULL;
+    mem_free(api_request->messages);
+    api_request->messages = NULL;
     return false;
 }
 
@@ -232,17 +240,17 @@ find_message(struct core_queue *q, const struct uuid *id)
 }
 
 static void
-settle(struct core *core, struct core_queue *q, struct call *call)
+settle(struct core *core, struct core_queue *q, struct api_request *api_request)
 {
-    for (unsigned i = 0; i < call->entries; i++) {
-        struct core_message *m = find_message(q, &call->handles[i].id);
+    for (unsigned i = 0; i < api_request->entries; i++) {
+        struct core_message *m = find_message(q, &api_request->handles[i].id);
         if (m == NULL)
-            call->results[i].code = FAILURE_GONE;
-        else if (m->handle.lease != call->handles[i].lease ||
+            api_request->results[i].code = FAILURE_GONE;
+        else if (m->handle.lease != api_request->handles[i].lease ||
                  (is_ordered(q) && m->ready_ms <= core->now_ms))
-            call->results[i].code = FAILURE_NO_LEASE;
-        else if (call->verb == CALL_EXTEND) {
-            m->ready_ms = core->now_ms + call->handle_secs[i] * 1000;
+            api_request->results[i].code = FAILURE_NO_LEASE;
+        else if (api_request->operation == API_EXTEND) {
+            m->ready_ms = core->now_ms + api_request->handle_secs[i] * 1000;
             m->is_held = true;
         } else {
             blob_put(m->send.publish.body);
@@ -256,116 +264,120 @@ settle(struct core *core, struct core_queue *q, struct call *call)
 static bool
 apply_settings(struct core *core,
                struct core_queue *q,
-               const struct call *call,
+               const struct api_request *api_request,
                bool only_looks)
 {
-    for (unsigned i = 0; i < call->setting_count; i++) {
-        const struct call_setting *s = &call->settings[i];
+    for (unsigned i = 0; i < api_request->setting_count; i++) {
+        const struct api_setting *s = &api_request->settings[i];
         if (!only_looks)
             q->info.settings[s->id] = s->value;
         else if (!s->is_default && q->info.settings[s->id] != s->value)
             return false;
     }
-    if (!call->has_dead_letters_to)
+    if (!api_request->has_dead_letter_queue)
         return true;
-    char target[CALL_NAME_BYTES + 1] = "";
-    memcpy(target, call->target, call->target_size);
+    char target[API_NAME_BYTES + 1] = "";
+    memcpy(target, api_request->target, api_request->target_size);
     if (only_looks)
-        return strcmp(target, q->info.dead_letters_to) == 0;
-    memcpy(q->info.dead_letters_to, target, sizeof(target));
+        return strcmp(target, q->info.dead_letter_queue) == 0;
+    memcpy(q->info.dead_letter_queue, target, sizeof(target));
     q->info.changed_ms = core->now_ms;
     return true;
 }
 
 static void
-create(struct core *core, struct call *call)
+create(struct core *core, struct api_request *api_request)
 {
-    struct core_queue *q = find_queue(core, call->queue, call->queue_size);
+    struct core_queue *q =
+        find_queue(core, api_request->queue, api_request->queue_size);
     if (q != NULL) {
-        call->code = apply_settings(core, q, call, true) ? 0 : FAILURE_QUEUE_DIFFERS;
+        api_request->code =
+            apply_settings(core, q, api_request, true) ? 0 : FAILURE_QUEUE_DIFFERS;
         return;
     }
     for (q = core->queues; q->name[0] != '\0'; q++)
         assert(q < core->queues + CORE_QUEUES - 1);
-    memcpy(q->name, call->queue, call->queue_size);
+    memcpy(q->name, api_request->queue, api_request->queue_size);
     q->info.created_ms = q->info.changed_ms = core->now_ms;
     q->info.settings[SETTING_LEASE_SECS] = 30;
     q->info.settings[SETTING_MAX_MESSAGE_BYTES] = 1 << 20;
-    apply_settings(core, q, call, false);
+    apply_settings(core, q, api_request, false);
 }
 
 static void
-get(struct core *core, struct core_queue *q, struct call *call)
+get(struct core *core, struct core_queue *q, struct api_request *api_request)
 {
     bring_back(core, q);
-    call->info = mem_alloc(sizeof *call->info);
-    *call->info = q->info;
+    api_request->info = mem_alloc(sizeof *api_request->info);
+    *api_request->info = q->info;
     for (size_t i = 0; i < q->count; i++) {
         if (q->messages[i].ready_ms <= core->now_ms)
-            call->info->waiting++;
+            api_request->info->waiting++;
         else if (q->messages[i].is_held)
-            call->info->held++;
+            api_request->info->in_flight++;
         else
-            call->info->delayed++;
+            api_request->info->delayed++;
     }
 }
 
 static void
-list(struct core *core, struct call *call)
+list(struct core *core, struct api_request *api_request)
 {
-    char last[CALL_NAME_BYTES + 1] = "";
-    memcpy(last, call->after, call->after_size);
+    char last[API_NAME_BYTES + 1] = "";
+    memcpy(last, api_request->after, api_request->after_size);
     for (uint32_t count = 0;;) {
         const char *next = NULL;
         for (int i = 0; i < CORE_QUEUES; i++) {
             const struct core_queue *q = &core->queues[i];
-            bool fits =
-                call->verb == CALL_QUEUE_LIST ||
-                (strlen(q->info.dead_letters_to) == call->queue_size &&
-                 memcmp(q->info.dead_letters_to, call->queue, call->queue_size) == 0);
+            bool fits = api_request->operation == API_QUEUE_LIST ||
+                        (strlen(q->info.dead_letter_queue) == api_request->queue_size &&
+                         memcmp(q->info.dead_letter_queue, api_request->queue,
+                                api_request->queue_size) == 0);
             if (fits && strcmp(q->name, last) > 0 &&
-                strncmp(q->name, call->prefix, call->prefix_size) == 0 &&
-                access_rights(call->viewer, slice_from_text(q->name)) != 0 &&
+                strncmp(q->name, api_request->prefix, api_request->prefix_size) == 0 &&
+                access_permissions(api_request->viewer, slice_from_text(q->name)) !=
+                    0 &&
                 (next == NULL || strcmp(q->name, next) < 0))
                 next = q->name;
         }
         if (next == NULL)
             return;
-        if (count++ == call->count) {
-            call->has_more = true;
+        if (count++ == api_request->count) {
+            api_request->has_more = true;
             return;
         }
-        bytes_put_u8(&call->names, (uint8_t)strlen(next));
-        bytes_put_text(&call->names, next);
+        bytes_put_u8(&api_request->names, (uint8_t)strlen(next));
+        bytes_put_text(&api_request->names, next);
         memcpy(last, next, strlen(next) + 1);
     }
 }
 
 /* All at once, or with a rate nothing at all: enough for the door. */
 static void
-start_run(struct core *core, struct core_queue *q, struct call *call)
+start_run(struct core *core, struct core_queue *q, struct api_request *api_request)
 {
     bool is_target = false;
     for (int i = 0; i < CORE_QUEUES; i++)
         is_target =
-            is_target || strcmp(core->queues[i].info.dead_letters_to, q->name) == 0;
+            is_target || strcmp(core->queues[i].info.dead_letter_queue, q->name) == 0;
     if (!is_target) {
-        call->code = FAILURE_NO_SOURCE;
+        api_request->code = FAILURE_NO_SOURCE;
         return;
     }
-    if (q->run.started_ms != 0 && q->run.state == RUN_RUNNING) {
-        call->code = FAILURE_RUNS;
+    if (q->run.started_ms != 0 && q->run.state == TASK_RUNNING) {
+        api_request->code = FAILURE_TASK_RUNNING;
         return;
     }
-    q->run = (struct queue_run){.id = uuid7_make(core->now_ms, 0, ++core->sequence),
-                                .rate = call->rate,
-                                .total = q->count,
-                                .started_ms = core->now_ms,
-                                .state = call->rate > 0 ? RUN_RUNNING : RUN_FINISHED};
-    memcpy(q->run.target_name, call->target, call->target_size);
-    while (call->rate == 0 && q->count > 0) {
+    q->run = (struct queue_task){.id = uuid7_make(core->now_ms, 0, ++core->sequence),
+                                 .rate = api_request->rate,
+                                 .total = q->count,
+                                 .started_ms = core->now_ms,
+                                 .state = api_request->rate > 0 ? TASK_RUNNING
+                                                                : TASK_FINISHED};
+    memcpy(q->run.target_name, api_request->target, api_request->target_size);
+    while (api_request->rate == 0 && q->count > 0) {
         struct core_message m = q->messages[0];
-        const char *to = call->target_size > 0 ? q->run.target_name : m.origin;
+        const char *to = api_request->target_size > 0 ? q->run.target_name : m.origin;
         struct core_queue *target = find_queue(core, to, strlen(to));
         assert(target != NULL);
         m.deliveries = 0;
@@ -379,27 +391,28 @@ start_run(struct core *core, struct core_queue *q, struct call *call)
 }
 
 static void
-run(struct core *core, struct core_queue *q, struct call *call)
+run(struct core *core, struct core_queue *q, struct api_request *api_request)
 {
-    if (call->verb == CALL_MOVE_START)
-        start_run(core, q, call);
-    if (call->verb == CALL_MOVE_CANCEL &&
-        (uuid_compare(&q->run.id, &call->run) != 0 || q->run.state != RUN_RUNNING))
-        call->code = FAILURE_NO_RUN;
-    if (call->code != 0 || q->run.started_ms == 0)
+    if (api_request->operation == API_MOVE_START)
+        start_run(core, q, api_request);
+    if (api_request->operation == API_MOVE_CANCEL &&
+        (uuid_compare(&q->run.id, &api_request->task) != 0 ||
+         q->run.state != TASK_RUNNING))
+        api_request->code = FAILURE_NO_TASK;
+    if (api_request->code != 0 || q->run.started_ms == 0)
         return;
-    if (call->verb == CALL_MOVE_CANCEL)
-        q->run.state = RUN_CANCELLED;
-    call->runs = mem_alloc(sizeof *call->runs);
-    call->runs[0] = q->run;
-    call->run_count = 1;
+    if (api_request->operation == API_MOVE_CANCEL)
+        q->run.state = TASK_CANCELLED;
+    api_request->tasks = mem_alloc(sizeof *api_request->tasks);
+    api_request->tasks[0] = q->run;
+    api_request->task_count = 1;
 }
 
 static void
-purge(struct core *core, struct core_queue *q, struct call *call)
+purge(struct core *core, struct core_queue *q, struct api_request *api_request)
 {
     if (q->purged_ms != 0 && core->now_ms < q->purged_ms + PURGE_MS) {
-        call->code = FAILURE_PURGED;
+        api_request->code = FAILURE_PURGED;
         return;
     }
     drop_messages(q);
@@ -407,54 +420,56 @@ purge(struct core *core, struct core_queue *q, struct call *call)
 }
 
 bool
-core_answer(struct core *core, struct call *call)
+core_reply(struct core *core, struct api_request *api_request)
 {
-    struct core_queue *q = find_queue(core, call->queue, call->queue_size);
-    call->code = core->refuses;
+    struct core_queue *q =
+        find_queue(core, api_request->queue, api_request->queue_size);
+    api_request->code = core->refuses;
     core->refuses = 0;
-    if (call->code == 0 && q == NULL && call->verb != CALL_QUEUE_CREATE &&
-        call->verb != CALL_QUEUE_LIST)
-        call->code = FAILURE_NO_QUEUE;
-    if (call->code == 0 && call->target_size > 0 &&
-        find_queue(core, call->target, call->target_size) == NULL)
-        call->code = FAILURE_NO_TARGET;
-    if (call->code != 0)
+    if (api_request->code == 0 && q == NULL &&
+        api_request->operation != API_QUEUE_CREATE &&
+        api_request->operation != API_QUEUE_LIST)
+        api_request->code = FAILURE_NO_QUEUE;
+    if (api_request->code == 0 && api_request->target_size > 0 &&
+        find_queue(core, api_request->target, api_request->target_size) == NULL)
+        api_request->code = FAILURE_NO_TARGET;
+    if (api_request->code != 0)
         return true;
-    switch (call->verb) {
-    case CALL_SEND:
-        for (unsigned i = 0; i < call->entries; i++)
-            send_one(core, q, call, i);
+    switch (api_request->operation) {
+    case API_SEND:
+        for (unsigned i = 0; i < api_request->entries; i++)
+            send_one(core, q, api_request, i);
         break;
-    case CALL_RECEIVE:
-    case CALL_PEEK:
-        return receive(core, q, call);
-    case CALL_DELETE:
-    case CALL_EXTEND:
-        settle(core, q, call);
+    case API_RECEIVE:
+    case API_PEEK:
+        return receive(core, q, api_request);
+    case API_DELETE:
+    case API_EXTEND:
+        settle(core, q, api_request);
         break;
-    case CALL_QUEUE_CREATE:
-        create(core, call);
+    case API_QUEUE_CREATE:
+        create(core, api_request);
         break;
-    case CALL_QUEUE_SET:
-        (void)apply_settings(core, q, call, false);
+    case API_QUEUE_SET:
+        (void)apply_settings(core, q, api_request, false);
         break;
-    case CALL_QUEUE_GET:
-        get(core, q, call);
+    case API_QUEUE_GET:
+        get(core, q, api_request);
         break;
-    case CALL_QUEUE_DELETE:
+    case API_QUEUE_DELETE:
         drop_queue(q);
         break;
-    case CALL_QUEUE_LIST:
-    case CALL_QUEUE_SOURCES:
-        list(core, call);
+    case API_QUEUE_LIST:
+    case API_QUEUE_SOURCES:
+        list(core, api_request);
         break;
-    case CALL_PURGE:
-        purge(core, q, call);
+    case API_PURGE:
+        purge(core, q, api_request);
         break;
-    case CALL_MOVE_START:
-    case CALL_MOVE_LIST:
-    case CALL_MOVE_CANCEL:
-        run(core, q, call);
+    case API_MOVE_START:
+    case API_MOVE_LIST:
+    case API_MOVE_CANCEL:
+        run(core, q, api_request);
         break;
     }
     return true;

@@ -9,33 +9,33 @@
 #define CORE_QUEUES 64
 
 struct core_message {
-    struct call_send send; /* with a reference to the body */
-    struct call_handle handle;
+    struct api_send send; /* with a reference to the body */
+    struct api_receipt_handle handle;
     uint64_t sequence;
     uint64_t received_ms;
     uint64_t first_ms;
     uint64_t ready_ms; /* delayed, or held until then */
     uint32_t deliveries;
     bool is_held;
-    char origin[CALL_NAME_BYTES + 1];
+    char origin[API_NAME_BYTES + 1];
 };
 
 struct core_dedup {
-    char id[CALL_DEDUP_BYTES + 1];
+    char id[API_DEDUP_BYTES + 1];
     struct uuid message;
     uint64_t sequence;
     uint64_t until_ms;
 };
 
 struct core_queue {
-    char name[CALL_NAME_BYTES + 1]; /* "": there is none */
-    struct call_queue info;
+    char name[API_NAME_BYTES + 1]; /* "": there is none */
+    struct api_queue info;
     uint64_t purged_ms;
     size_t count;
     struct core_message *messages;
     size_t dedup_count;
     struct core_dedup *dedups;
-    struct queue_run run; /* the last one; zero id: there was none */
+    struct queue_task run; /* the last one; zero id: there was none */
 };
 
 struct core {
@@ -50,6 +50,6 @@ void core_fini(struct core *core);
 struct core_message *core_add_message(struct core_queue *q,
                                       const struct core_message *m);
 /* Fills in the reply. False: nothing is there to receive, and the call would wait. */
-bool core_answer(struct core *core, struct call *call);
+bool core_reply(struct core *core, struct api_request *api_request);
 
 #endif

@@ -9,7 +9,7 @@ main(void)
     SRunner *runner = srunner_create(suite_signature());
     srunner_add_suite(runner, suite_requests());
     srunner_add_suite(runner, suite_messages());
-    srunner_add_suite(runner, suite_other_doors());
+    srunner_add_suite(runner, suite_other_protocols());
     srunner_add_suite(runner, suite_queues());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);

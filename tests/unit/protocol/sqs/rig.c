@@ -10,7 +10,7 @@
 
 #define SHA256 32
 
-static const struct http_door *const doors[] = {&http_door_sqs};
+static const struct http_handler *const protocols[] = {&http_handler_sqs};
 
 static void
 set_key(struct access_key *key, const char *id, const char *secret, const char *rules)
@@ -27,7 +27,7 @@ void
 rig_init(struct rig *r)
 {
     memset(r, 0, sizeof *r);
-    http_site_init(&r->site, doors, 1, NULL, 7);
+    http_context_init(&r->site, protocols, 1, NULL, 7);
     r->keys = access_keys_new(2);
     set_key(&r->keys->keys[0], "id1", "secret1",
             "*:publish,consume,inspect,manage,admin");
@@ -35,8 +35,8 @@ rig_init(struct rig *r)
     access_keys_sort(r->keys);
     r->io = (struct http_io){
         .now_ms = 1000, .keys = r->keys, .out = &r->out, .to_core = &r->to_core};
-    ck_assert_int_eq(http_stamp_parse(slice_from_text(RIG_STAMP), &r->io.wall_ms),
-                     ST_OK);
+    ck_assert_int_eq(
+        http_timestamp_parse(slice_from_text(RIG_TIMESTAMP), &r->io.wall_ms), ST_OK);
     r->core.now_ms = r->io.wall_ms;
     r->conn = http_conn_new(&r->site, 42, false, r->io.now_ms);
     r->id = "id1";
@@ -48,9 +48,9 @@ void
 rig_fini(struct rig *r)
 {
     http_conn_close(r->conn, &r->io);
-    parcel_chain_free(&r->to_core);
-    parcel_free(r->waiting == NULL ? NULL : &r->waiting->parcel);
-    http_site_fini(&r->site);
+    rpc_list_free(&r->to_core);
+    rpc_free(r->waiting == NULL ? NULL : &r->waiting->rpc);
+    http_context_fini(&r->site);
     access_keys_put(r->keys);
     core_fini(&r->core);
     bytes_fini(&r->out);
@@ -73,15 +73,15 @@ run_core(struct rig *r)
     if (mail == NULL)
         return;
     ck_assert_ptr_null(mail->next); /* one at a time */
-    r->to_core = (struct mail_chain){0};
-    struct call *call = (struct call *)(void *)mail;
-    ck_assert_int_eq(call->parcel.kind, PARCEL_CALL);
-    ck_assert_uint_eq(call->parcel.conn, 42);
-    ck_assert(r->is_swept || travels_up(&call->parcel));
-    if (core_answer(&r->core, call))
-        http_conn_deliver(r->conn, &call->parcel, &r->io);
+    r->to_core = (struct mail_list){0};
+    struct api_request *api_request = (struct api_request *)(void *)mail;
+    ck_assert_int_eq(api_request->rpc.kind, RPC_API_REQUEST);
+    ck_assert_uint_eq(api_request->rpc.conn, 42);
+    ck_assert(r->is_swept || travels_up(&api_request->rpc));
+    if (core_reply(&r->core, api_request))
+        http_conn_deliver(r->conn, &api_request->rpc, &r->io);
     else
-        r->waiting = call;
+        r->waiting = api_request;
 }
 
 const char *
@@ -91,7 +91,7 @@ rig_send(struct rig *r, struct slice request)
     uint8_t *copy = mem_alloc(request.size);
     memcpy(copy, request.data, request.size);
     bytes_clear(&r->out);
-    http_conn_take(r->conn, slice_of(copy, request.size), &r->io);
+    http_conn_parse(r->conn, slice_of(copy, request.size), &r->io);
     mem_free(copy);
     run_core(r);
     char *text = (char *)(uintptr_t)text_of(&r->out);
@@ -134,12 +134,13 @@ sign(const struct rig *r, struct bytes *canonical, char out[2 * SHA256 + 1])
     char first[128], scope[128], digest[2 * SHA256 + 1], text[512];
     uint8_t key[SHA256];
     sha(slice_of(canonical->data, canonical->size), digest);
-    snprintf(scope, sizeof(scope), "%.8s/%s/sqs/aws4_request", RIG_STAMP, r->region);
-    snprintf(text, sizeof(text), "AWS4-HMAC-SHA256\n%s\n%s\n%s", RIG_STAMP, scope,
+    snprintf(scope, sizeof(scope), "%.8s/%s/sqs/aws4_request", RIG_TIMESTAMP,
+             r->region);
+    snprintf(text, sizeof(text), "AWS4-HMAC-SHA256\n%s\n%s\n%s", RIG_TIMESTAMP, scope,
              digest);
     snprintf(first, sizeof(first), "AWS4%s", r->secret);
-    HMAC(EVP_sha256(), first, (int)strlen(first), (const uint8_t *)RIG_STAMP, 8, key,
-         NULL);
+    HMAC(EVP_sha256(), first, (int)strlen(first), (const uint8_t *)RIG_TIMESTAMP, 8,
+         key, NULL);
     hmac(key, r->region);
     hmac(key, "sqs");
     hmac(key, "aws4_request");
@@ -152,12 +153,14 @@ rig_sign(const struct rig *r, const char *path, const char *headers, struct slic
 {
     struct bytes canonical = {0}, names = {0}, out = {0};
     char digest[2 * SHA256 + 1];
-    bytes_printf(&out,
-                 "POST %s HTTP/1.1\r\nHost: localhost:8100\r\nX-Amz-Date: " RIG_STAMP
-                 "\r\nContent-Length: %zu\r\n%s",
-                 path, body.size, headers);
+    bytes_printf(
+        &out,
+        "POST %s HTTP/1.1\r\nHost: localhost:8100\r\nX-Amz-Date: " RIG_TIMESTAMP
+        "\r\nContent-Length: %zu\r\n%s",
+        path, body.size, headers);
     bytes_printf(&canonical,
-                 "POST\n%s\n\nhost:localhost:8100\nx-amz-date:" RIG_STAMP "\n", path);
+                 "POST\n%s\n\nhost:localhost:8100\nx-amz-date:" RIG_TIMESTAMP "\n",
+                 path);
     bytes_put_text(&names, "host;x-amz-date");
     while (*headers != '\0') {
         const char *colon = strchr(headers, ':'), *end = strchr(headers, '\r');
@@ -173,7 +176,7 @@ rig_sign(const struct rig *r, const char *path, const char *headers, struct slic
         &out,
         "Authorization: AWS4-HMAC-SHA256 Credential=%s/%.8s/%s/sqs/aws4_request, "
         "SignedHeaders=%s, Signature=%s\r\n\r\n",
-        r->id, RIG_STAMP, r->region, text_of(&names), digest);
+        r->id, RIG_TIMESTAMP, r->region, text_of(&names), digest);
     bytes_put_slice(&out, body);
     bytes_fini(&canonical);
     bytes_fini(&names);

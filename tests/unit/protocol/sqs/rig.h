@@ -7,22 +7,22 @@
 #include "tests/unit/protocol/help.h"
 #include "tests/unit/protocol/sqs/core.h"
 
-#define RIG_STAMP "20261217T122500Z" /* the time when it begins */
+#define RIG_TIMESTAMP "20261217T122500Z" /* the time when it begins */
 
 struct rig {
-    struct http_site site;
+    struct http_context site;
     struct http_conn *conn;
     struct http_io io;
     struct bytes out;
-    struct mail_chain to_core;
+    struct mail_list to_core;
     struct core core;
     struct access_keys *keys;
     /* How requests are signed. */
     const char *id;
     const char *secret;
     const char *region;
-    struct call *waiting; /* a receive that waits for messages */
-    struct bytes text;    /* what was returned last */
+    struct api_request *waiting; /* a receive that waits for messages */
+    struct bytes text;           /* what was returned last */
     bool is_swept; /* allocations fail, and those of travels_up() must not count */
 };
 
@@ -57,7 +57,7 @@ extern const char recorded_celery_delete[];
 extern const char recorded_signed_url[];
 
 Suite *suite_messages(void);
-Suite *suite_other_doors(void);
+Suite *suite_other_protocols(void);
 Suite *suite_queues(void);
 Suite *suite_requests(void);
 Suite *suite_signature(void);

@@ -9,14 +9,14 @@ make_queue(struct rig *r, const char *more)
 {
     char body[512];
     snprintf(body, sizeof(body), "{\"QueueName\":\"jobs%s}", more);
-    const char *answer = rig_json(r, "CreateQueue", body);
-    ck_assert_msg(answer[0] == '2', "%s", answer);
+    const char *reply = rig_json(r, "CreateQueue", body);
+    ck_assert_msg(reply[0] == '2', "%s", reply);
 }
 
 static void
-assert_has(const char *answer, const char *part)
+assert_has(const char *reply, const char *lq)
 {
-    ck_assert_msg(strstr(answer, part) != NULL, "no %s in %s", part, answer);
+    ck_assert_msg(strstr(reply, lq) != NULL, "no %s in %s", lq, reply);
 }
 
 START_TEST(json_in_json_out)
@@ -154,9 +154,9 @@ START_TEST(what_a_message_cannot_be)
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         char body[512];
         snprintf(body, sizeof(body), "{\"QueueUrl\":\"jobs\",%s}", cases[i][0]);
-        const char *answer = rig_json(&r, "SendMessage", body);
-        ck_assert_int_eq(answer[0], '4');
-        assert_has(answer, cases[i][1]);
+        const char *reply = rig_json(&r, "SendMessage", body);
+        ck_assert_int_eq(reply[0], '4');
+        assert_has(reply, cases[i][1]);
     }
     ck_assert_uint_eq(r.core.queues[0].count, 0);
     rig_fini(&r);
@@ -165,7 +165,7 @@ END_TEST
 
 START_TEST(batches_fail_whole_or_by_entry)
 {
-    static const char *const whole[][2] = {
+    static const char *const complete[][2] = {
         {"", "EmptyBatchRequest"},
         {"{\"Id\":\"a\"},{\"Id\":\"a\"}", "BatchEntryIdsNotDistinct"},
         {"{\"Id\":\"a b\"}", "InvalidBatchEntryId"},
@@ -180,10 +180,10 @@ START_TEST(batches_fail_whole_or_by_entry)
     char body[512];
     rig_init(&r);
     make_queue(&r, "\",\"Attributes\":{\"MaximumMessageSize\":\"1024\"}");
-    for (size_t i = 0; i < COUNT_OF(whole); i++) {
+    for (size_t i = 0; i < COUNT_OF(complete); i++) {
         snprintf(body, sizeof(body), "{\"QueueUrl\":\"jobs\",\"Entries\":[%s]}",
-                 whole[i][0]);
-        assert_has(rig_json(&r, "SendMessageBatch", body), whole[i][1]);
+                 complete[i][0]);
+        assert_has(rig_json(&r, "SendMessageBatch", body), complete[i][1]);
     }
     char *long_text = repeat("x", 1025), *request = mem_alloc(2048);
     snprintf(request, 2048,
@@ -192,17 +192,17 @@ START_TEST(batches_fail_whole_or_by_entry)
              "{\"Id\":\"big\",\"MessageBody\":\"%s\"},{\"Id\":\"ok\",\"MessageBody\":"
              "\"x\"}]}",
              long_text);
-    const char *answer = rig_json(&r, "SendMessageBatch", request);
-    assert_has(answer, "200 {\"Successful\":[{\"Id\":\"ok\",\"MessageId\":");
-    assert_has(answer,
+    const char *reply = rig_json(&r, "SendMessageBatch", request);
+    assert_has(reply, "200 {\"Successful\":[{\"Id\":\"ok\",\"MessageId\":");
+    assert_has(reply,
                "\"Failed\":[{\"Id\":\"bad\",\"Code\":\"InvalidMessageContents\"");
-    assert_has(answer, "{\"Id\":\"big\",\"Code\":\"InvalidParameterValue\"");
+    assert_has(reply, "{\"Id\":\"big\",\"Code\":\"InvalidParameterValue\"");
     ck_assert_uint_eq(r.core.queues[0].count, 1);
     /* None is left for the core to do. */
-    answer = rig_json(
+    reply = rig_json(
         &r, "DeleteMessageBatch",
         "{\"QueueUrl\":\"jobs\",\"Entries\":[{\"Id\":\"a\",\"ReceiptHandle\":\"x\"}]}");
-    assert_has(answer,
+    assert_has(reply,
                "200 {\"Failed\":[{\"Id\":\"a\",\"Code\":\"ReceiptHandleIsInvalid\"");
     mem_free(request);
     mem_free(long_text);
@@ -294,7 +294,7 @@ START_TEST(a_receive_waits_for_the_core)
                      "");
     ck_assert(r.waiting != NULL && r.waiting->has_wait && r.waiting->wait_secs == 20 &&
               !r.waiting->has_lease);
-    http_conn_deliver(r.conn, &r.waiting->parcel, &r.io);
+    http_conn_deliver(r.conn, &r.waiting->rpc, &r.io);
     r.waiting = NULL;
     assert_has(text_of(&r.out), "\r\n\r\n{}");
     rig_fini(&r);

@@ -13,9 +13,9 @@
     "All"
 
 static void
-assert_has(const char *answer, const char *part)
+assert_has(const char *reply, const char *lq)
 {
-    ck_assert_msg(strstr(answer, part) != NULL, "no %s in %s", part, answer);
+    ck_assert_msg(strstr(reply, lq) != NULL, "no %s in %s", lq, reply);
 }
 
 /* As if a WebSocket client had published it. */
@@ -122,22 +122,22 @@ START_TEST(blocks_are_read_with_care)
                                             .base64 = LITERAL("AWI=")}}};
     struct bytes hashed = {0}, block = {0};
     attributes_put(&set, &hashed);
-    struct kept kept = {.body_md5 = (const uint8_t *)"0123456789abcdef",
-                        .sender = LITERAL("id1"),
-                        .dedup = LITERAL("d"),
-                        .trace = LITERAL("Root=1"),
-                        .count = 1,
-                        .attributes = slice_of(hashed.data, hashed.size)};
-    kept_put(&kept, &block);
+    struct sqs_block kept = {.body_md5 = (const uint8_t *)"0123456789abcdef",
+                             .sender = LITERAL("id1"),
+                             .dedup = LITERAL("d"),
+                             .trace = LITERAL("Root=1"),
+                             .count = 1,
+                             .attributes = slice_of(hashed.data, hashed.size)};
+    sqs_block_put(&kept, &block);
     for (size_t size = 0; size <= block.size; size++) {
         uint8_t *copy = mem_alloc(size);
         memcpy(copy, block.data, size);
-        struct kept read = {0};
-        struct kept_attribute a;
-        if (kept_read(slice_of(copy, size), &read) == ST_OK) {
-            bool is_whole = kept_next(&read.attributes, &a);
-            ck_assert_int_eq(is_whole, size == block.size);
-            ck_assert(!is_whole ||
+        struct sqs_block read = {0};
+        struct sqs_block_attribute a;
+        if (sqs_block_read(slice_of(copy, size), &read) == ST_OK) {
+            bool is_complete = sqs_block_next(&read.attributes, &a);
+            ck_assert_int_eq(is_complete, size == block.size);
+            ck_assert(!is_complete ||
                       (a.is_binary && a.value.size == 2 && a.value.data[0] == 1));
             ck_assert_slice_eq(read.trace, kept.trace);
         }
@@ -149,7 +149,7 @@ START_TEST(blocks_are_read_with_care)
 END_TEST
 
 Suite *
-suite_other_doors(void)
+suite_other_protocols(void)
 {
     const TTest *const tests[] = {texts_of_websocket_clients_are_attributes,
                                   a_body_that_xml_cannot_carry_is_encoded_and_marked,

@@ -2,9 +2,9 @@
 #include "tests/unit/protocol/sqs/rig.h"
 
 static void
-assert_has(const char *answer, const char *part)
+assert_has(const char *reply, const char *lq)
 {
-    ck_assert_msg(strstr(answer, part) != NULL, "no %s in %s", part, answer);
+    ck_assert_msg(strstr(reply, lq) != NULL, "no %s in %s", lq, reply);
 }
 
 static void
@@ -117,9 +117,9 @@ START_TEST(queues_are_listed_by_pages)
     create(&r, "jobs", "");
     create(&r, "jobs2", "");
     create(&r, "june", "");
-    const char *answer =
+    const char *reply =
         rig_json(&r, "ListQueues", "{\"QueueNamePrefix\":\"j\",\"MaxResults\":2}");
-    assert_has(answer,
+    assert_has(reply,
                "/jobs\",\"http://localhost:8100/000000000000/jobs2\"],\"NextToken\":"
                "\"jobs2\"}");
     assert_has(
@@ -158,9 +158,9 @@ START_TEST(a_key_does_what_it_may)
     r.id = "few";
     r.secret = "secret2";
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
-        const char *answer = rig_json(&r, cases[i].action, cases[i].body);
-        ck_assert_msg(strncmp(answer, cases[i].status, 3) == 0, "%s: %s",
-                      cases[i].action, answer);
+        const char *reply = rig_json(&r, cases[i].action, cases[i].body);
+        ck_assert_msg(strncmp(reply, cases[i].status, 3) == 0, "%s: %s",
+                      cases[i].action, reply);
     }
     rig_fini(&r);
 }

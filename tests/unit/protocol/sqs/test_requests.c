@@ -4,9 +4,9 @@
 #include "tests/unit/protocol/sqs/rig.h"
 
 static void
-assert_has(const char *answer, const char *part)
+assert_has(const char *reply, const char *lq)
 {
-    ck_assert_msg(strstr(answer, part) != NULL, "no %s in %s", part, answer);
+    ck_assert_msg(strstr(reply, lq) != NULL, "no %s in %s", lq, reply);
 }
 
 START_TEST(what_is_no_request)
@@ -97,20 +97,21 @@ START_TEST(codes_of_the_core_have_names)
 {
     static const struct {
         uint16_t code;
-        const char *answer;
+        const char *reply;
     } cases[] = {
         {FAILURE_NO_QUEUE, "400 {\"__type\":\"com.amazonaws.sqs#QueueDoesNotExist\""},
         {FAILURE_PURGED, "403 {\"__type\":\"com.amazonaws.sqs#PurgeQueueInProgress\""},
         {FAILURE_QUEUE_FULL, "403 {\"__type\":\"com.amazonaws.sqs#RequestThrottled\""},
         {FAILURE_PAUSED, "400 {\"__type\":\"com.amazonaws.sqs#UnsupportedOperation\""},
-        {FAILURE_NO_ROOM, "503 {\"__type\":\"com.amazonaws.sqs#ServiceUnavailable\""},
+        {FAILURE_NO_DISK_SPACE,
+         "503 {\"__type\":\"com.amazonaws.sqs#ServiceUnavailable\""},
     };
     struct rig r;
     rig_init(&r);
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         r.core.refuses = cases[i].code;
         assert_has(rig_json(&r, "PurgeQueue", "{\"QueueUrl\":\"jobs\"}"),
-                   cases[i].answer);
+                   cases[i].reply);
     }
     r.core.refuses = FAILURE_NO_QUEUE;
     assert_has(
@@ -129,8 +130,8 @@ START_TEST(a_lost_core_is_told_in_the_clients_protocol)
     ck_assert_int_eq(rig_json(&r, "CreateQueue", "{\"QueueName\":\"jobs\"}")[0], '2');
     ck_assert_str_eq(
         rig_form(&r, "Action=ReceiveMessage&QueueUrl=jobs&WaitTimeSeconds=20"), "");
-    struct parcel *close = mem_calloc(1, sizeof *close);
-    close->kind = PARCEL_CLOSE;
+    struct rpc_msg *close = mem_calloc(1, sizeof *close);
+    close->kind = RPC_CLOSE;
     close->conn = 42;
     http_conn_deliver(r.conn, close, &r.io);
     assert_has(text_of(&r.out), "HTTP/1.1 503 ");
@@ -158,10 +159,10 @@ START_TEST(without_memory_nothing_is_done)
             size_t count = r.core.queues[0].count;
             r.is_swept = true;
             mem_fail_at(nth);
-            const char *answer = rig_json(&r, cases[i][0], cases[i][1]);
+            const char *reply = rig_json(&r, cases[i][0], cases[i][1]);
             has_failed = mem_fail_at(0) >= nth;
-            ck_assert_msg(answer[0] == (has_failed ? '5' : '2'), "%s: %s", cases[i][0],
-                          answer);
+            ck_assert_msg(reply[0] == (has_failed ? '5' : '2'), "%s: %s", cases[i][0],
+                          reply);
             ck_assert(!has_failed || r.core.queues[0].count == count);
             ck_assert_uint_lt(nth, 20);
         }

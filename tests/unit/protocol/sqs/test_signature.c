@@ -23,9 +23,9 @@ make_queue(struct rig *r)
 
 /* Of the first line of an answer. */
 static int
-status_of(const char *answer)
+status_of(const char *reply)
 {
-    return (int)strtol(answer + 9, NULL, 10);
+    return (int)strtol(reply + 9, NULL, 10);
 }
 
 START_TEST(requests_of_real_clients_are_let_in)
@@ -33,11 +33,11 @@ START_TEST(requests_of_real_clients_are_let_in)
     struct rig r;
     rig_init(&r);
     make_queue(&r);
-    const char *answer = rig_send(&r, slice_from_text(recorded[_i]));
+    const char *reply = rig_send(&r, slice_from_text(recorded[_i]));
     if (recorded[_i] == recorded_celery_delete) /* its handle was made up */
-        ck_assert_ptr_nonnull(strstr(answer, "ReceiptHandleIsInvalid"));
+        ck_assert_ptr_nonnull(strstr(reply, "ReceiptHandleIsInvalid"));
     else if (r.waiting == NULL)
-        ck_assert_msg(status_of(answer) == 200, "%s", answer);
+        ck_assert_msg(status_of(reply) == 200, "%s", reply);
     rig_fini(&r);
 }
 END_TEST
@@ -72,11 +72,10 @@ START_TEST(one_changed_byte_is_refused)
         if (!isalnum((unsigned char)text[at]) || !is_signed(text, text + at))
             continue;
         text[at] = other(text[at]);
-        const char *answer = rig_send(&r, slice_of(text, size));
-        ck_assert_msg(r.waiting == NULL && answer[0] != '\0' &&
-                          status_of(answer) >= 400,
+        const char *reply = rig_send(&r, slice_of(text, size));
+        ck_assert_msg(r.waiting == NULL && reply[0] != '\0' && status_of(reply) >= 400,
                       "let in: %s", text);
-        if (http_conn_is_over(r.conn) || strstr(answer, "Connection: close") != NULL) {
+        if (http_conn_is_over(r.conn) || strstr(reply, "Connection: close") != NULL) {
             http_conn_close(r.conn, &r.io);
             r.conn = http_conn_new(&r.site, 42, false, r.io.now_ms);
         }
@@ -97,17 +96,17 @@ START_TEST(each_reason_has_its_own_exception)
     r.id = "nobody";
     ck_assert_ptr_nonnull(
         strstr(rig_form(&r, "Action=ListQueues"), "<Code>InvalidClientTokenId</Code>"));
-    const char *answer =
+    const char *reply =
         rig_send(&r, LITERAL("POST / HTTP/1.1\r\nHost: x\r\nX-Amz-Target: "
                              "AmazonSQS.ListQueues\r\nContent-Length: 2\r\n\r\n{}"));
-    ck_assert_int_eq(status_of(answer), 403);
+    ck_assert_int_eq(status_of(reply), 403);
     ck_assert_ptr_nonnull(
-        strstr(answer, "x-amzn-query-error: MissingAuthenticationToken;Sender\r\n"));
-    answer =
+        strstr(reply, "x-amzn-query-error: MissingAuthenticationToken;Sender\r\n"));
+    reply =
         rig_send(&r, LITERAL("GET /?Action=ListQueues HTTP/1.1\r\nHost: x\r\n"
                              "Authorization: AWS4-HMAC-SHA256 Credential=a/b\r\n\r\n"));
-    ck_assert_int_eq(status_of(answer), 400);
-    ck_assert_ptr_nonnull(strstr(answer, "<Code>IncompleteSignature</Code>"));
+    ck_assert_int_eq(status_of(reply), 400);
+    ck_assert_ptr_nonnull(strstr(reply, "<Code>IncompleteSignature</Code>"));
     rig_fini(&r);
 }
 END_TEST
@@ -122,10 +121,10 @@ START_TEST(a_signature_is_good_for_a_quarter_of_an_hour)
         struct rig r;
         rig_init(&r);
         r.io.wall_ms += (uint64_t)(cases[i].minutes * 60000);
-        const char *answer = rig_json(&r, "ListQueues", "{}");
-        ck_assert_msg(strncmp(answer, cases[i].begin, 3) == 0, "%s", answer);
+        const char *reply = rig_json(&r, "ListQueues", "{}");
+        ck_assert_msg(strncmp(reply, cases[i].begin, 3) == 0, "%s", reply);
         ck_assert_int_eq(cases[i].begin[0] == '4',
-                         strstr(answer, "RequestExpired") != NULL);
+                         strstr(reply, "RequestExpired") != NULL);
         rig_fini(&r);
     }
 }
@@ -177,8 +176,8 @@ START_TEST(headers_that_count_must_be_signed)
     struct bytes with = {0};
     bytes_put_text(&with, "POST / HTTP/1.1\r\nX-Amz-Target: AmazonSQS.ListQueues\r\n");
     bytes_put_text(&with, strstr(text_of(&request), "Host:"));
-    const char *answer = rig_send(&r, slice_of(with.data, with.size));
-    ck_assert_ptr_nonnull(strstr(answer, "SignatureDoesNotMatch"));
+    const char *reply = rig_send(&r, slice_of(with.data, with.size));
+    ck_assert_ptr_nonnull(strstr(reply, "SignatureDoesNotMatch"));
     bytes_fini(&with);
     bytes_fini(&request);
     rig_fini(&r);
@@ -205,7 +204,7 @@ START_TEST(no_header_can_be_signed_again_and_again)
     bytes_clear(&canonical);
     struct slice all = slice_of(names.data, names.size);
     ck_assert_int_eq(canonical_put(&request, all, &canonical).fault, FAULT_SIGNATURE);
-    ck_assert_uint_lt(canonical.size, 3 * LIMIT_HTTP_HEAD_BYTES);
+    ck_assert_uint_lt(canonical.size, 3 * LIMIT_HTTP_HEADER_BYTES);
     bytes_fini(&names);
     bytes_fini(&canonical);
 }
@@ -234,7 +233,7 @@ START_TEST(derived_keys_are_remembered)
         request.headers[0] =
             (struct http_header){LITERAL("host"), LITERAL("localhost:8100")};
         request.headers[1] =
-            (struct http_header){LITERAL("x-amz-date"), LITERAL(RIG_STAMP)};
+            (struct http_header){LITERAL("x-amz-date"), LITERAL(RIG_TIMESTAMP)};
         request.headers[2] =
             (struct http_header){LITERAL("authorization"), slice_from_text(auth)};
         request.header_count = 3;

@@ -10,7 +10,7 @@ main(void)
     SRunner *runner = srunner_create(suite_frame());
     srunner_add_suite(runner, suite_frame_limits());
     srunner_add_suite(runner, suite_deflate());
-    srunner_add_suite(runner, suite_door());
+    srunner_add_suite(runner, suite_protocol());
     srunner_add_suite(runner, suite_frame_write());
     srunner_add_suite(runner, suite_request_login());
     srunner_add_suite(runner, suite_request_publish());

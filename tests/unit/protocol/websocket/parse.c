@@ -18,7 +18,7 @@ parser(void)
 /* The payload in memory of its own, so that the sanitizer sees a read behind its end.
  */
 static struct request *
-parse(const struct speaker *speaker, bool is_text, struct slice payload)
+parse(const struct request_source *speaker, bool is_text, struct slice payload)
 {
     uint8_t *copy = mem_alloc(payload.size);
     if (payload.size > 0)
@@ -29,8 +29,8 @@ parse(const struct speaker *speaker, bool is_text, struct slice payload)
                         : request_parse(parser(), speaker, is_text, copied);
     mem_free(copy);
     ck_assert_ptr_nonnull(r);
-    ck_assert_uint_eq(r->parcel.conn, CONN);
-    ck_assert(travels_up(&r->parcel));
+    ck_assert_uint_eq(r->rpc.conn, CONN);
+    ck_assert(travels_up(&r->rpc));
     return r;
 }
 
@@ -40,7 +40,7 @@ parse_bytes(enum login_role role,
             bool is_text,
             struct slice payload)
 {
-    struct speaker speaker = {.conn = CONN, .role = role, .type = type};
+    struct request_source speaker = {.conn = CONN, .role = role, .type = type};
     return parse(&speaker, is_text, payload);
 }
 
@@ -54,7 +54,7 @@ struct request *
 parse_login(const char *text)
 {
     struct request *r = parse(NULL, true, slice_from_text(text));
-    ck_assert_int_eq(r->parcel.kind, PARCEL_LOGIN);
+    ck_assert_int_eq(r->rpc.kind, RPC_LOGIN);
     ck_assert_uint_eq(r->login->queue, QUEUE);
     return r;
 }
@@ -62,7 +62,7 @@ parse_login(const char *text)
 void
 parse_free(struct request *r)
 {
-    parcel_free(&r->parcel);
+    rpc_free(&r->rpc);
 }
 
 static const char *

@@ -11,7 +11,7 @@ Suite *suite_http(void);
 Suite *suite_extensions(void);
 Suite *suite_deflate(void);
 Suite *suite_delivery(void);
-Suite *suite_door(void);
+Suite *suite_protocol(void);
 Suite *suite_frame_write(void);
 Suite *suite_reason(void);
 Suite *suite_reply(void);
@@ -25,10 +25,10 @@ Suite *suite_frame_limits(void);
 
 /* One frame as a client sends it. head is the first byte: FIN, RSV, opcode. */
 static inline void
-put_client_frame(struct bytes *out, unsigned head, struct slice payload)
+put_client_frame(struct bytes *out, unsigned header, struct slice payload)
 {
     static const uint8_t mask[4] = {0x37, 0xfa, 0x21, 0x3d};
-    bytes_put_u8(out, (uint8_t)head);
+    bytes_put_u8(out, (uint8_t)header);
     if (payload.size < 126) {
         bytes_put_u8(out, (uint8_t)(0x80 | payload.size));
     } else if (payload.size <= 0xffff) {

@@ -70,7 +70,7 @@ START_TEST(a_message_of_a_topic_tells_its_facts)
                    .attributes_size = 9,
                    .envelope_size = 13,
                    .is_replayed = 1},
-        .has_death = true,
+        .has_dead_letter = true,
     };
     struct dead_delivery dead = {d, {"moved", 2500, 0}};
     delivery_format(&dead.delivery, &out);
@@ -121,13 +121,13 @@ END_TEST
 START_TEST(notices_are_as_in_the_manual)
 {
     struct bytes out = {0};
-    struct notice n = {.id = id_of("01a1c09f-5b10-7000-8c4e-93d6f1a42e3f")};
-    notice_format(&n, &out);
+    struct revocation n = {.id = id_of("01a1c09f-5b10-7000-8c4e-93d6f1a42e3f")};
+    revocation_format(&n, &out);
     ck_assert_str_eq(text_of(&out), "{\"deleted\":true,"
                                     "\"id\":\"01a1c09f-5b10-7000-8c4e-93d6f1a42e3f\"}");
     bytes_clear(&out);
     n.is_moved = true;
-    notice_format(&n, &out);
+    revocation_format(&n, &out);
     ck_assert_str_eq(text_of(&out), "{\"movedtodlq\":true,"
                                     "\"id\":\"01a1c09f-5b10-7000-8c4e-93d6f1a42e3f\"}");
     bytes_fini(&out);
@@ -146,7 +146,7 @@ START_TEST(a_push_has_cmd_and_csv)
 }
 END_TEST
 
-START_TEST(a_key_of_another_door_is_escaped)
+START_TEST(a_key_of_another_protocol_is_escaped)
 {
     ck_assert_str_eq(
         deliver(NULL, "", "a\"\\", 1, 0),
@@ -164,7 +164,7 @@ suite_delivery(void)
         the_size_of_a_frame_is_that_of_its_text,
         notices_are_as_in_the_manual,
         a_push_has_cmd_and_csv,
-        a_key_of_another_door_is_escaped,
+        a_key_of_another_protocol_is_escaped,
     };
     return suite_of("delivery", tests, COUNT_OF(tests));
 }

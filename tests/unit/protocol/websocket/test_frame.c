@@ -17,15 +17,15 @@ begin(void)
 }
 
 static void
-frame(unsigned head, struct slice payload)
+frame(unsigned header, struct slice payload)
 {
-    put_client_frame(&input, head, payload);
+    put_client_frame(&input, header, payload);
 }
 
 static void
-text_frame(unsigned head, const char *payload)
+text_frame(unsigned header, const char *payload)
 {
-    frame(head, slice_from_text(payload));
+    frame(header, slice_from_text(payload));
 }
 
 /* The input gives expected in one piece, in single bytes and cut at every place. */
@@ -35,11 +35,11 @@ expect_with(const char *expected, bool may_compress)
     struct slice all = slice_of(input.data, input.size);
     struct transcript_options options = {.may_compress = may_compress};
     ck_assert_str_eq(transcript(all, options), expected);
-    options.piece = 1;
+    options.chunk = 1;
     ck_assert_str_eq(transcript(all, options), expected);
-    options.piece = 7;
+    options.chunk = 7;
     ck_assert_str_eq(transcript(all, options), expected);
-    options.piece = 0;
+    options.chunk = 0;
     size_t step = input.size > 2000 ? input.size / 500 : 1;
     for (options.first = 1; options.first < input.size; options.first += step)
         ck_assert_str_eq(transcript(all, options), expected);
@@ -52,10 +52,10 @@ expect(const char *expected)
 }
 
 static void
-expect_one(unsigned head, struct slice payload, const char *expected)
+expect_one(unsigned header, struct slice payload, const char *expected)
 {
     begin();
-    frame(head, payload);
+    frame(header, payload);
     expect(expected);
 }
 
@@ -182,11 +182,11 @@ START_TEST(bad_close_frames_are_errors)
         uint8_t payload[2] = {(uint8_t)(codes[i] >> 8), (uint8_t)codes[i]};
         expect_one(FIN | WS_CLOSE, slice_of(payload, 2), "error:1002");
     }
-    static const uint16_t good[] = {1000, 1001, 1002, 1003, 1007, 1011, 1014};
-    for (size_t i = 0; i < COUNT_OF(good); i++) {
+    static const uint16_t valid[] = {1000, 1001, 1002, 1003, 1007, 1011, 1014};
+    for (size_t i = 0; i < COUNT_OF(valid); i++) {
         char expected[20];
-        uint8_t payload[2] = {(uint8_t)(good[i] >> 8), (uint8_t)good[i]};
-        snprintf(expected, sizeof(expected), "close:%u", good[i]);
+        uint8_t payload[2] = {(uint8_t)(valid[i] >> 8), (uint8_t)valid[i]};
+        snprintf(expected, sizeof(expected), "close:%u", valid[i]);
         expect_one(FIN | WS_CLOSE, slice_of(payload, 2), expected);
     }
     expect_one(FIN | WS_CLOSE, LITERAL("\x03"), "error:1002");
@@ -206,7 +206,7 @@ expect_raw(struct slice raw, const char *expected)
 
 START_TEST(the_protocols_violations_are_1002)
 {
-    static const unsigned heads[] = {
+    static const unsigned headers[] = {
         FIN | 3,
         FIN | 4,
         FIN | 5,
@@ -227,9 +227,9 @@ START_TEST(the_protocols_violations_are_1002)
         FIN | WS_CONTINUATION,
         WS_CONTINUATION,
     };
-    for (size_t i = 0; i < COUNT_OF(heads); i++) {
-        expect_one(heads[i], LITERAL("x"), "error:1002");
-        expect_one(heads[i], LITERAL(""), "error:1002");
+    for (size_t i = 0; i < COUNT_OF(headers); i++) {
+        expect_one(headers[i], LITERAL("x"), "error:1002");
+        expect_one(headers[i], LITERAL(""), "error:1002");
     }
     char *payload = repeat("x", 126);
     expect_one(FIN | WS_PING, slice_from_text(payload), "error:1002");

@@ -18,18 +18,18 @@ decode(size_t max_bytes, bool may_compress)
 }
 
 static void
-put_many(unsigned head, size_t size)
+put_many(unsigned header, size_t size)
 {
     char *payload = repeat("x", size);
-    put_client_frame(&input, head, slice_of(payload, size));
+    put_client_frame(&input, header, slice_of(payload, size));
     mem_free(payload);
 }
 
 /* Only the head of a frame that announces length. */
 static void
-put_head(unsigned head, uint64_t length)
+put_header(unsigned header, uint64_t length)
 {
-    bytes_put_u8(&input, (uint8_t)head);
+    bytes_put_u8(&input, (uint8_t)header);
     bytes_put_u8(&input, 0xff);
     bytes_put_u64be(&input, length);
     bytes_put_u32(&input, 0);
@@ -54,10 +54,10 @@ START_TEST(a_length_is_refused_without_its_payload)
     static const uint64_t lengths[] = {65537, 1u << 20, (uint64_t)1 << 40, INT64_MAX};
     for (size_t i = 0; i < COUNT_OF(lengths); i++) {
         bytes_clear(&input);
-        put_head(FIN | WS_TEXT, lengths[i]);
+        put_header(FIN | WS_TEXT, lengths[i]);
         ck_assert_str_eq(decode(65536, false), "error:1009");
         bytes_clear(&input);
-        put_head(FIN | PACKED | WS_BINARY, lengths[i] + 65536);
+        put_header(FIN | PACKED | WS_BINARY, lengths[i] + 65536);
         ck_assert_str_eq(decode(65536, true),
                          lengths[i] == INT64_MAX ? "error:1002" : "error:1009");
     }
@@ -75,7 +75,7 @@ START_TEST(fragments_count_together)
     bytes_clear(&input);
     put_many(WS_TEXT, 1000);
     put_many(WS_CONTINUATION, 24);
-    put_head(WS_CONTINUATION, 65537);
+    put_header(WS_CONTINUATION, 65537);
     ck_assert_str_eq(decode(66560, false), "error:1009");
     bytes_clear(&input);
     put_many(WS_TEXT, 1000);
@@ -197,8 +197,8 @@ START_TEST(without_memory_the_connection_ends)
         mem_fail_at(nth);
         for (size_t at = 0; at < input.size && event.kind == WS_EVENT_NONE;
              at += used) {
-            size_t piece = input.size - at < 1000 ? input.size - at : 1000;
-            event = ws_decode(&d, codec, input.data + at, piece, 65536, &used);
+            size_t chunk = input.size - at < 1000 ? input.size - at : 1000;
+            event = ws_decode(&d, codec, input.data + at, chunk, 65536, &used);
         }
         if (mem_fail_at(0) < nth) {
             ck_assert_int_eq(event.kind, WS_EVENT_MESSAGE);

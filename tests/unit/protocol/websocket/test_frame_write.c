@@ -8,29 +8,29 @@
 /* One frame of ours, taken apart. */
 struct parts {
     uint8_t first;
-    size_t head;
+    size_t header;
     struct slice payload;
 };
 
 static struct parts
 take_apart(struct slice frame)
 {
-    struct parts p = {.first = frame.data[0], .head = 2};
+    struct parts p = {.first = frame.data[0], .header = 2};
     uint64_t size = frame.data[1];
     ck_assert_uint_le(size, 127); /* not masked */
     if (size == 126) {
         size = (uint64_t)frame.data[2] << 8 | frame.data[3];
         ck_assert_uint_ge(size, 126);
-        p.head = 4;
+        p.header = 4;
     } else if (size == 127) {
         size = 0;
         for (int i = 2; i < 10; i++)
             size = size << 8 | frame.data[i];
         ck_assert_uint_ge(size, 65536);
-        p.head = 10;
+        p.header = 10;
     }
-    ck_assert_uint_eq(size, frame.size - p.head);
-    p.payload = slice_of(frame.data + p.head, size);
+    ck_assert_uint_eq(size, frame.size - p.header);
+    p.payload = slice_of(frame.data + p.header, size);
     return p;
 }
 
@@ -109,7 +109,7 @@ START_TEST(packed_frames_unpack_within_their_window)
             bytes_put(&out, text.data, text.size);
             ws_encode_end_deflate(&out, at, WS_TEXT, codec, bits);
             struct parts p = take_apart(slice_of(out.data + at, out.size - at));
-            ck_assert_uint_eq(p.first, text.size < WS_PACK_LEAST ? 0x81 : 0xc1);
+            ck_assert_uint_eq(p.first, text.size < WS_PACK_MIN ? 0x81 : 0xc1);
             if (p.first == 0xc1) {
                 ck_assert_uint_lt(p.payload.size, text.size);
                 struct bytes back = unpack(p.payload, bits, text.size);

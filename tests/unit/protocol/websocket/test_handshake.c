@@ -8,7 +8,7 @@
 #define KEY     "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n"
 #undef VERSION /* the build's own */
 #define VERSION "Sec-WebSocket-Version: 13\r\n"
-#define GOOD    "GET / HTTP/1.1\r\n" HOST UPGRADE KEY VERSION
+#define VALID   "GET / HTTP/1.1\r\n" HOST UPGRADE KEY VERSION
 
 static enum http_outcome
 outcome_of(struct slice request)
@@ -29,7 +29,7 @@ START_TEST(an_upgrade_is_taken_with_its_parts)
 {
     struct http_upgrade upgrade;
     size_t used = 0;
-    struct slice request = LITERAL(GOOD "Origin: https://example.com\r\n\r\nrest");
+    struct slice request = LITERAL(VALID "Origin: https://example.com\r\n\r\nrest");
     ck_assert_int_eq(http_parse(request, &upgrade, &used), HTTP_UPGRADE);
     ck_assert_uint_eq(used, request.size - 4);
     ck_assert_slice_eq(upgrade.host, LITERAL("demo.q.localhost"));
@@ -58,7 +58,7 @@ END_TEST
 
 START_TEST(each_part_of_a_head_needs_the_next)
 {
-    static const char request[] = GOOD "\r\n";
+    static const char request[] = VALID "\r\n";
     for (size_t size = 0; size < sizeof(request) - 1; size++)
         ck_assert_int_eq(outcome_of(slice_of(request, size)), HTTP_NEED_MORE);
     ck_assert_int_eq(outcome_of(slice_of(request, sizeof(request) - 1)), HTTP_UPGRADE);
@@ -85,7 +85,7 @@ static const struct slice refused[] = {
     REQUEST("GET * HTTP/1.1\r\n" HOST UPGRADE KEY VERSION "\r\n"),
     /* hosts */
     REQUEST("GET / HTTP/1.1\r\n" UPGRADE KEY VERSION "\r\n"),
-    REQUEST(GOOD HOST "\r\n"),
+    REQUEST(VALID HOST "\r\n"),
     REQUEST("GET / HTTP/1.1\r\nHost:\r\n" UPGRADE KEY VERSION "\r\n"),
     REQUEST("GET / HTTP/1.1\r\nHost: a b\r\n" UPGRADE KEY VERSION "\r\n"),
     REQUEST("GET / HTTP/1.1\r\nHost: a/b\r\n" UPGRADE KEY VERSION "\r\n"),
@@ -109,8 +109,8 @@ static const struct slice refused[] = {
     REQUEST("GET / HTTP/1.1\r\n" HOST UPGRADE KEY
             "Sec-WebSocket-Version: 13, 8\r\n\r\n"),
     REQUEST("GET / HTTP/1.1\r\n" HOST UPGRADE KEY "Sec-WebSocket-Version:\r\n\r\n"),
-    REQUEST(GOOD VERSION "\r\n"),
-    REQUEST(GOOD KEY "\r\n"),
+    REQUEST(VALID VERSION "\r\n"),
+    REQUEST(VALID KEY "\r\n"),
     REQUEST("GET / HTTP/1.1\r\n" HOST UPGRADE VERSION "\r\n"),
     REQUEST("GET / HTTP/1.1\r\n" HOST UPGRADE VERSION
             "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ\r\n\r\n"),
@@ -123,23 +123,23 @@ static const struct slice refused[] = {
     REQUEST("GET / HTTP/1.1\r\n" HOST UPGRADE VERSION
             "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25*ZQ==\r\n\r\n"),
     /* bodies */
-    REQUEST(GOOD "Content-Length: 2\r\n\r\n"),
-    REQUEST(GOOD "Content-Length: 0, 0\r\n\r\n"),
-    REQUEST(GOOD "Content-Length: 00\r\n\r\n"),
-    REQUEST(GOOD "Transfer-Encoding: chunked\r\n\r\n"),
+    REQUEST(VALID "Content-Length: 2\r\n\r\n"),
+    REQUEST(VALID "Content-Length: 0, 0\r\n\r\n"),
+    REQUEST(VALID "Content-Length: 00\r\n\r\n"),
+    REQUEST(VALID "Transfer-Encoding: chunked\r\n\r\n"),
     /* grammar */
-    REQUEST(GOOD "Folded: a\r\n b\r\n\r\n"),
-    REQUEST(GOOD " Folded: a\r\n\r\n"),
-    REQUEST(GOOD "Blank : a\r\n\r\n"),
-    REQUEST(GOOD ": a\r\n\r\n"),
-    REQUEST(GOOD "NoColon\r\n\r\n"),
-    REQUEST(GOOD "Na(me: a\r\n\r\n"),
-    REQUEST(GOOD "Name: a\x01\r\n\r\n"),
-    REQUEST(GOOD "Name: a\x7f\r\n\r\n"),
-    REQUEST(GOOD "Name: a\rb\r\n\r\n"),
-    REQUEST(GOOD "Name: a\0b\r\n\r\n"),
-    REQUEST(GOOD "Name: a\nb: c\r\n\r\n"),
-    REQUEST(GOOD "Origin: a\r\nOrigin: a\r\n\r\n"),
+    REQUEST(VALID "Folded: a\r\n b\r\n\r\n"),
+    REQUEST(VALID " Folded: a\r\n\r\n"),
+    REQUEST(VALID "Blank : a\r\n\r\n"),
+    REQUEST(VALID ": a\r\n\r\n"),
+    REQUEST(VALID "NoColon\r\n\r\n"),
+    REQUEST(VALID "Na(me: a\r\n\r\n"),
+    REQUEST(VALID "Name: a\x01\r\n\r\n"),
+    REQUEST(VALID "Name: a\x7f\r\n\r\n"),
+    REQUEST(VALID "Name: a\rb\r\n\r\n"),
+    REQUEST(VALID "Name: a\0b\r\n\r\n"),
+    REQUEST(VALID "Name: a\nb: c\r\n\r\n"),
+    REQUEST(VALID "Origin: a\r\nOrigin: a\r\n\r\n"),
 };
 
 START_TEST(every_other_request_is_refused)
@@ -152,12 +152,12 @@ END_TEST
 
 START_TEST(what_is_harmless_is_taken)
 {
-    ck_assert_int_eq(outcome_of(LITERAL(GOOD "Content-Length: 0\r\n\r\n")),
+    ck_assert_int_eq(outcome_of(LITERAL(VALID "Content-Length: 0\r\n\r\n")),
                      HTTP_UPGRADE);
-    ck_assert_int_eq(outcome_of(LITERAL(GOOD "Empty:\r\nTab:\ta\tb\r\n"
-                                             "Latin: \xe9\r\n\r\n")),
+    ck_assert_int_eq(outcome_of(LITERAL(VALID "Empty:\r\nTab:\ta\tb\r\n"
+                                              "Latin: \xe9\r\n\r\n")),
                      HTTP_UPGRADE);
-    ck_assert_int_eq(outcome_of(LITERAL(GOOD "Sec-WebSocket-Protocol: mqtt\r\n\r\n")),
+    ck_assert_int_eq(outcome_of(LITERAL(VALID "Sec-WebSocket-Protocol: mqtt\r\n\r\n")),
                      HTTP_UPGRADE);
     ck_assert_int_eq(
         outcome_of(LITERAL("GET / HTTP/1.1\r\nHost: [::1]:443\r\n" UPGRADE KEY VERSION
@@ -189,7 +189,7 @@ END_TEST
 static void
 put_request(struct bytes *b, unsigned headers, size_t size)
 {
-    bytes_put_text(b, GOOD);
+    bytes_put_text(b, VALID);
     for (unsigned i = 5; i < headers; i++)
         bytes_printf(b, "H%u: x\r\n", i);
     if (size > 0) {
@@ -210,14 +210,15 @@ START_TEST(heads_and_headers_are_limited)
     put_request(&b, LIMIT_HTTP_HEADERS + 1, 0);
     ck_assert_int_eq(outcome_of(slice_of(b.data, b.size)), HTTP_REFUSE);
     bytes_clear(&b);
-    put_request(&b, 0, LIMIT_HTTP_HEAD_BYTES);
-    ck_assert_uint_eq(b.size, LIMIT_HTTP_HEAD_BYTES);
+    put_request(&b, 0, LIMIT_HTTP_HEADER_BYTES);
+    ck_assert_uint_eq(b.size, LIMIT_HTTP_HEADER_BYTES);
     ck_assert_int_eq(outcome_of(slice_of(b.data, b.size)), HTTP_UPGRADE);
     ck_assert_int_eq(outcome_of(slice_of(b.data, b.size - 1)), HTTP_NEED_MORE);
     bytes_clear(&b);
-    put_request(&b, 0, LIMIT_HTTP_HEAD_BYTES + 1);
+    put_request(&b, 0, LIMIT_HTTP_HEADER_BYTES + 1);
     ck_assert_int_eq(outcome_of(slice_of(b.data, b.size)), HTTP_REFUSE);
-    ck_assert_int_eq(outcome_of(slice_of(b.data, LIMIT_HTTP_HEAD_BYTES)), HTTP_REFUSE);
+    ck_assert_int_eq(outcome_of(slice_of(b.data, LIMIT_HTTP_HEADER_BYTES)),
+                     HTTP_REFUSE);
     bytes_clear(&b);
     put_request(&b, 2000, 0);
     ck_assert_int_eq(outcome_of(slice_of(b.data, b.size)), HTTP_REFUSE);
@@ -231,7 +232,7 @@ accept_text(const char *extensions, struct bytes *out)
     struct bytes request = {0};
     struct http_upgrade upgrade;
     size_t used;
-    bytes_put_text(&request, GOOD);
+    bytes_put_text(&request, VALID);
     bytes_put_text(&request, extensions);
     bytes_put_text(&request, "\r\n");
     ck_assert_int_eq(http_parse(slice_of(request.data, request.size), &upgrade, &used),

@@ -11,12 +11,12 @@ reason(struct request *r)
 {
     bytes_clear(&out);
     reason_put(r, &out);
-    parcel_free(&r->parcel);
+    rpc_free(&r->rpc);
     return text_of(&out);
 }
 
 static struct request *
-failed(enum parcel_kind kind, uint16_t code)
+failed(enum rpc_kind kind, uint16_t code)
 {
     struct request *r = request_new(kind, 1, slice_of(NULL, 0));
     r->reply.code = code;
@@ -26,7 +26,7 @@ failed(enum parcel_kind kind, uint16_t code)
 START_TEST(every_failure_has_a_reason)
 {
     for (uint16_t code = FAILURE_FIRST; code < FAILURE_END; code++)
-        ck_assert_uint_gt(strlen(reason(failed(PARCEL_REFUSED, code))), 5);
+        ck_assert_uint_gt(strlen(reason(failed(RPC_REFUSED, code))), 5);
 }
 END_TEST
 
@@ -43,7 +43,7 @@ START_TEST(a_date_without_data_names_the_first)
     };
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         char expected[100];
-        struct request *r = failed(PARCEL_ADMIN, 407);
+        struct request *r = failed(RPC_ADMIN, 407);
         r->reply.number = cases[i].secs * 1000 + 999;
         snprintf(expected, sizeof(expected), "Invalid date, don't have data before %s.",
                  cases[i].text);
@@ -54,15 +54,15 @@ END_TEST
 
 START_TEST(a_flag_or_count_says_what_is_wrong_with_it)
 {
-    struct request *r = failed(PARCEL_ADMIN, 408);
+    struct request *r = failed(RPC_ADMIN, 408);
     r->admin->command = ADMIN_GETSTATS;
     ck_assert_str_eq(reason(r), "Invalid average, not specified.");
-    r = failed(PARCEL_ADMIN, 408);
+    r = failed(RPC_ADMIN, 408);
     r->admin->command = ADMIN_GETUSAGE;
     r->reply.number = 1;
     ck_assert_str_eq(reason(r), "Invalid totals, must be boolean.");
-    ck_assert_str_eq(reason(failed(PARCEL_ADMIN, 412)), "Invalid message count.");
-    r = failed(PARCEL_ADMIN, 412);
+    ck_assert_str_eq(reason(failed(RPC_ADMIN, 412)), "Invalid message count.");
+    r = failed(RPC_ADMIN, 412);
     r->reply.number = 1;
     ck_assert_str_eq(reason(r),
                      "Count must be a value between 1 and 1600 (both inclusive).");
@@ -71,15 +71,15 @@ END_TEST
 
 START_TEST(a_setting_is_named_with_its_limits)
 {
-    struct request *r = failed(PARCEL_ADMIN, 414);
+    struct request *r = failed(RPC_ADMIN, 414);
     r->reply.setting = SETTING_MAX_WS_MSG_LEN;
     ck_assert_str_eq(reason(r),
                      "Invalid max-ws-msg-len. Must be between 1024 and 1048576.");
-    r = failed(PARCEL_ADMIN, 415);
+    r = failed(RPC_ADMIN, 415);
     r->reply.setting = SETTING_LOG_LEVEL;
     ck_assert_str_eq(reason(r), "Read only parameter log-level specified.");
-    r = failed(PARCEL_ADMIN, 415);
-    r->reply.setting = SETTING_MANUAL_COUNT;
+    r = failed(RPC_ADMIN, 415);
+    r->reply.setting = SETTING_BASE_COUNT;
     ck_assert_str_eq(reason(r), "Read only parameter messages-memory-used specified.");
 }
 END_TEST

@@ -12,7 +12,7 @@ static struct bytes out;
 static struct request *
 request_with(const char *context)
 {
-    struct request *r = request_new(PARCEL_PUBLISH, 1, slice_from_text(context));
+    struct request *r = request_new(RPC_PUBLISH, 1, slice_from_text(context));
     ck_assert_ptr_nonnull(r);
     ck_assert_int_eq(uuid_parse(LITERAL(ID), &r->reply.id), ST_OK);
     return r;
@@ -25,7 +25,7 @@ format(struct request *r)
     static const struct reply_names names = {"m4.xlarge", "us-east-1"};
     bytes_clear(&out);
     reply_format(r, &names, &out);
-    parcel_free(&r->parcel);
+    rpc_free(&r->rpc);
     return text_of(&out);
 }
 
@@ -199,8 +199,8 @@ START_TEST(the_configuration_has_every_setting)
 {
     struct request *r = request_with("");
     r->reply.shape = REPLY_CONFIG;
-    r->reply.config = mem_calloc(SETTING_MANUAL_COUNT + 1, sizeof(uint64_t));
-    for (uint64_t i = 0; i <= SETTING_MANUAL_COUNT; i++)
+    r->reply.config = mem_calloc(SETTING_BASE_COUNT + 1, sizeof(uint64_t));
+    for (uint64_t i = 0; i <= SETTING_BASE_COUNT; i++)
         r->reply.config[i] = i + 100;
     r->reply.config[SETTING_LOG_LEVEL] = LOG_INFO;
     ck_assert_str_eq(format(r),
@@ -230,7 +230,7 @@ format_history(enum reply_shape shape, uint32_t rows, uint64_t value)
     if (rows > 0)
         r->reply.history = mem_calloc(rows, sizeof(*r->reply.history));
     for (uint32_t i = 0; i < rows; i++) {
-        struct history_view *row = &r->reply.history[i];
+        struct stats_row_view *row = &r->reply.history[i];
         row->at_secs = 1794182400 + i;
         row->has_ipv4 = i % 2 == 0;
         for (unsigned c = 0; c < STATS_COLUMNS; c++)
@@ -273,14 +273,14 @@ START_TEST(a_bulk_says_how_many_and_where_to_go_on)
 }
 END_TEST
 
-START_TEST(a_story_has_a_line_for_each_event)
+START_TEST(a_history_report_has_a_line_for_each_event)
 {
     struct request *r = request_with("");
-    r->reply.shape = REPLY_STORY;
-    r->reply.story = mem_calloc(1, sizeof *r->reply.story);
-    *r->reply.story = (struct message_story){
+    r->reply.shape = REPLY_MESSAGE_HISTORY;
+    r->reply.history_report = mem_calloc(1, sizeof *r->reply.history_report);
+    *r->reply.history_report = (struct history_report){
         .id = r->reply.id,
-        .place = "held",
+        .state = "held",
         .deliveries = 2,
         .dropped = 1,
         .count = 3,
@@ -310,7 +310,7 @@ suite_reply(void)
         the_configuration_has_every_setting,
         history_has_a_line_for_each_record,
         a_bulk_says_how_many_and_where_to_go_on,
-        a_story_has_a_line_for_each_event,
+        a_history_report_has_a_line_for_each_event,
     };
     return suite_of("reply", tests, COUNT_OF(tests));
 }

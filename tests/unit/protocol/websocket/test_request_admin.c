@@ -9,7 +9,7 @@ static struct request *
 command(const char *text)
 {
     struct request *r = parse_text(ROLE, TYPE, text);
-    ck_assert_int_eq(r->parcel.kind, PARCEL_ADMIN);
+    ck_assert_int_eq(r->rpc.kind, RPC_ADMIN);
     return r;
 }
 
@@ -69,7 +69,7 @@ START_TEST(other_commands_are_400_and_the_connection_stays)
     };
     CHECK_CODES(cases, ROLE, TYPE);
     struct request *r = parse_text(ROLE, TYPE, "{\"cmd\":\"nothing\",\"context\":1.5}");
-    ck_assert_int_eq(r->parcel.kind, PARCEL_REFUSED);
+    ck_assert_int_eq(r->rpc.kind, RPC_REFUSED);
     ck_assert_slice_eq(slice_of(r->context, r->context_size), LITERAL("1.5"));
     parse_free(r);
 }
@@ -94,14 +94,14 @@ START_TEST(a_subscription_is_0_or_from_30_to_900)
     for (size_t i = 0; i < COUNT_OF(bad); i++)
         ck_assert_str_eq(code_of("{\"cmd\":\"getlivestats\",\"subscribe\":%s}", bad[i]),
                          "401");
-    static const uint32_t good[] = {0, 30, 900};
-    for (size_t i = 0; i < COUNT_OF(good); i++) {
+    static const uint32_t valid[] = {0, 30, 900};
+    for (size_t i = 0; i < COUNT_OF(valid); i++) {
         char number[20];
-        snprintf(number, sizeof(number), "%u", good[i]);
+        snprintf(number, sizeof(number), "%u", valid[i]);
         struct request *r =
             command(fill("{\"cmd\":\"getlivestats\",\"subscribe\":%s}", number));
         ck_assert(r->code == 0 && r->admin->has_subscribe &&
-                  r->admin->subscribe_secs == good[i]);
+                  r->admin->subscribe_secs == valid[i]);
         parse_free(r);
     }
     struct request *r = command("{\"cmd\":\"getlivestats\"}");
@@ -115,7 +115,7 @@ START_TEST(a_day_of_history_is_checked_by_the_calendar)
     static const struct {
         const char *date;
         uint64_t day;
-    } good[] = {
+    } valid[] = {
         {"\"year\":1970,\"month\":1,\"day\":1", 0},
         {"\"year\":1972,\"month\":2,\"day\":29", 789},
         {"\"year\":2000,\"month\":2,\"day\":29", 11016},
@@ -123,11 +123,11 @@ START_TEST(a_day_of_history_is_checked_by_the_calendar)
         {"\"year\":2026.0,\"month\":12,\"day\":31", 20818},
         {"\"year\":9999,\"month\":12,\"day\":31", 2932896},
     };
-    for (size_t i = 0; i < COUNT_OF(good); i++) {
+    for (size_t i = 0; i < COUNT_OF(valid); i++) {
         struct request *r =
-            command(fill("{\"cmd\":\"getstats\",\"average\":true,%s}", good[i].date));
+            command(fill("{\"cmd\":\"getstats\",\"average\":true,%s}", valid[i].date));
         ck_assert(r->code == 0 && r->admin->has_date && r->admin->flag);
-        ck_assert_uint_eq(r->admin->day, good[i].day);
+        ck_assert_uint_eq(r->admin->day, valid[i].day);
         parse_free(r);
     }
     static const struct code_case bad[] = {
@@ -280,19 +280,19 @@ END_TEST
 
 START_TEST(every_writable_setting_has_its_range)
 {
-    for (int i = 0; i < SETTING_MANUAL_COUNT; i++) {
+    for (int i = 0; i < SETTING_BASE_COUNT; i++) {
         const struct setting_info *info = setting_info((enum setting_id)i);
         if (!info->is_writable)
             continue;
-        uint64_t values[] = {info->least - 1, info->least, info->most, info->most + 1};
+        uint64_t values[] = {info->min - 1, info->min, info->max, info->max + 1};
         for (size_t k = 0; k < COUNT_OF(values); k++) {
             char text[100];
             snprintf(text, sizeof(text), "{\"cmd\":\"setcfg\",\"%s\":%llu}", info->name,
                      (unsigned long long)values[k]);
             struct request *r = command(text);
-            bool is_good = k == 1 || k == 2;
-            ck_assert_uint_eq(r->code, is_good ? 0 : 414);
-            if (is_good) {
+            bool is_valid = k == 1 || k == 2;
+            ck_assert_uint_eq(r->code, is_valid ? 0 : 414);
+            if (is_valid) {
                 ck_assert_uint_eq(r->admin->settings.count, 1);
                 ck_assert_int_eq(r->admin->settings.items[0].id, i);
                 ck_assert_uint_eq(r->admin->settings.items[0].value, values[k]);
@@ -380,7 +380,7 @@ START_TEST(a_redrive_is_of_one_or_of_many)
                 "\"after\":\"01a1c09f-62da-7000-a30b-0817c9a42e3f\"}");
     const struct admin_bulk *bulk = &r->admin->bulk;
     ck_assert(r->code == 0 && !bulk->is_one && bulk->is_dry && bulk->has_after);
-    ck_assert(bulk->place == BULK_DLQ && bulk->reasons == 1u << DEAD_NACK);
+    ck_assert(bulk->scope == BULK_DLQ && bulk->reasons == 1u << DEAD_NACK);
     ck_assert_uint_eq(r->admin->count, 10000);
     ck_assert_uint_eq(bulk->older_secs, 60);
     ck_assert_slice_eq(slice_of(bulk->key, bulk->key_size), LITERAL("k-1"));
@@ -436,7 +436,7 @@ START_TEST(a_purge_says_of_what)
     for (size_t i = 0; i < COUNT_OF(places); i++) {
         struct request *r = command(
             fill("{\"cmd\":\"purge\",\"state\":\"%s\",\"count\":5}", places[i]));
-        ck_assert(r->code == 0 && r->admin->bulk.place == (enum bulk_place)i);
+        ck_assert(r->code == 0 && r->admin->bulk.scope == (enum bulk_scope)i);
         parse_free(r);
     }
     static const struct code_case bad[] = {

@@ -67,7 +67,7 @@ START_TEST(a_binary_login_is_102)
 {
     struct request_parser *p = request_parser_new();
     struct request *r = request_parse_login(p, 1, 2, false, LITERAL("{}"));
-    ck_assert_int_eq(r->parcel.kind, PARCEL_LOGIN);
+    ck_assert_int_eq(r->rpc.kind, RPC_LOGIN);
     ck_assert(r->code == 102 && r->ends);
     parse_free(r);
     request_parser_free(p);

@@ -34,7 +34,7 @@ static struct request *
 parse_case(size_t i)
 {
     struct request_parser *p = request_parser_new();
-    struct speaker speaker = {.conn = 1, .role = cases[i].role};
+    struct request_source speaker = {.conn = 1, .role = cases[i].role};
     struct slice text = slice_from_text(cases[i].text);
     struct request *r = cases[i].is_login
                             ? request_parse_login(p, 1, 1, cases[i].is_text, text)
@@ -54,7 +54,7 @@ START_TEST(every_failed_allocation_gives_null)
             ck_assert_msg((r == NULL) == has_failed, "%s, allocation %llu",
                           cases[i].text, (unsigned long long)nth);
             if (r != NULL)
-                parcel_free(&r->parcel);
+                rpc_free(&r->rpc);
             ck_assert_uint_lt(nth, 20);
         }
     }

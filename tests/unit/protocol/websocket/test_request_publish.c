@@ -11,7 +11,7 @@ publish_as(enum queue_type type, bool is_text, struct slice payload)
 {
     static char text[300];
     struct request *r = parse_bytes(ROLE, type, is_text, payload);
-    ck_assert_int_eq(r->parcel.kind, PARCEL_PUBLISH);
+    ck_assert_int_eq(r->rpc.kind, RPC_PUBLISH);
     ck_assert(!r->ends);
     if (r->code != 0) {
         ck_assert_ptr_null(r->publish.body);
@@ -169,14 +169,14 @@ START_TEST(every_character_of_a_key_is_judged)
 {
     for (unsigned c = 1; c < 256; c++) {
         char key[2] = {(char)c, 0};
-        bool is_good = strchr("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
-                              "0123456789-_.:/+=",
-                              (int)c) != NULL;
+        bool is_valid = strchr("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
+                               "0123456789-_.:/+=",
+                               (int)c) != NULL;
         if (c >= 0x80 || c < 0x20 || c == '"' || c == '\\')
             continue; /* not alone in a JSON text */
         const char *got =
             publish(fill("{\"body\":\"x\",\"publisherkey\":\"%s\"}", key));
-        ck_assert_str_eq(got, is_good ? fill("1 1 0 x|%s", key) : "205");
+        ck_assert_str_eq(got, is_valid ? fill("1 1 0 x|%s", key) : "205");
     }
 }
 END_TEST
@@ -305,7 +305,7 @@ context_of(const char *context)
 
 START_TEST(contexts_are_copied_as_they_came)
 {
-    static const char *const good[] = {
+    static const char *const valid[] = {
         "7",
         "0",
         "-1",
@@ -323,8 +323,8 @@ START_TEST(contexts_are_copied_as_they_came)
         "\"quote \\\" \\\\ \\/ / \\t\\u00e9\xc3\xa9\"",
         "\"\\u0000\"",
     };
-    for (size_t i = 0; i < COUNT_OF(good); i++)
-        ck_assert_str_eq(context_of(good[i]), good[i]);
+    for (size_t i = 0; i < COUNT_OF(valid); i++)
+        ck_assert_str_eq(context_of(valid[i]), valid[i]);
 }
 END_TEST
 

@@ -10,7 +10,7 @@
 START_TEST(acks_and_nacks_have_an_id)
 {
     struct request *r = parse_text(ROLE, TYPE, "{" ID ",\"ack\":1,\"context\":1}");
-    ck_assert_int_eq(r->parcel.kind, PARCEL_SETTLE);
+    ck_assert_int_eq(r->rpc.kind, RPC_SETTLE);
     ck_assert(r->code == 0 && r->settle.has_id && r->settle.outcome == OUTCOME_ACK);
     ck_assert_uint_eq(r->settle.id.b[15], 0x3f);
     ck_assert_slice_eq(slice_of(r->context, r->context_size), LITERAL("1"));
@@ -39,7 +39,7 @@ START_TEST(an_ack_without_a_good_id_is_left_to_the_broker)
     };
     for (size_t i = 0; i < COUNT_OF(texts); i++) {
         struct request *r = parse_text(ROLE, TYPE, texts[i]);
-        ck_assert_int_eq(r->parcel.kind, PARCEL_SETTLE);
+        ck_assert_int_eq(r->rpc.kind, RPC_SETTLE);
         ck_assert(r->code == 0 && !r->settle.has_id);
         parse_free(r);
     }
@@ -52,7 +52,7 @@ START_TEST(other_acks_are_302)
                                       "null", "[1]", "{}",  "\"\"",  "1e99"};
     for (size_t i = 0; i < COUNT_OF(bad); i++) {
         struct request *r = parse_text(ROLE, TYPE, fill("{" ID ",\"ack\":%s}", bad[i]));
-        ck_assert_int_eq(r->parcel.kind, PARCEL_SETTLE);
+        ck_assert_int_eq(r->rpc.kind, RPC_SETTLE);
         ck_assert(r->code == 302 && r->settle.has_id && !r->ends);
         parse_free(r);
     }
@@ -67,7 +67,7 @@ START_TEST(capacities_are_from_1_to_1024)
         ck_assert_str_eq(parse_code(ROLE, TYPE, fill("{\"capacity\":%s}", bad[i])),
                          "300");
     struct request *r = parse_text(ROLE, TYPE, "{\"capacity\":1024}");
-    ck_assert_int_eq(r->parcel.kind, PARCEL_CAPACITY);
+    ck_assert_int_eq(r->rpc.kind, RPC_CAPACITY);
     ck_assert(r->code == 0 && r->capacity == 1024);
     parse_free(r);
     r = parse_text(ROLE, TYPE, "{\"capacity\":1}");
@@ -83,7 +83,7 @@ START_TEST(a_logout_is_true)
         ck_assert_str_eq(parse_code(ROLE, TYPE, fill("{\"logout\":%s}", bad[i])),
                          "303");
     struct request *r = parse_text(ROLE, TYPE, "{\"logout\":true,\"context\":4}");
-    ck_assert_int_eq(r->parcel.kind, PARCEL_LOGOUT);
+    ck_assert_int_eq(r->rpc.kind, RPC_LOGOUT);
     ck_assert(r->code == 0 && !r->ends && r->context_size == 1);
     parse_free(r);
 }
@@ -93,19 +93,19 @@ START_TEST(the_first_of_logout_ack_and_capacity_counts)
 {
     static const struct {
         const char *text;
-        enum parcel_kind kind;
+        enum rpc_kind kind;
         uint16_t code;
     } cases[] = {
-        {"{\"capacity\":2,\"ack\":1," ID ",\"logout\":true}", PARCEL_LOGOUT, 0},
-        {"{\"capacity\":2,\"ack\":1," ID ",\"logout\":1}", PARCEL_LOGOUT, 303},
-        {"{\"capacity\":2," ID ",\"ack\":1}", PARCEL_SETTLE, 0},
-        {"{\"capacity\":0," ID ",\"ack\":1}", PARCEL_SETTLE, 0},
-        {"{\"capacity\":2," ID ",\"ack\":7}", PARCEL_SETTLE, 302},
-        {"{\"capacity\":2," ID "}", PARCEL_CAPACITY, 0},
+        {"{\"capacity\":2,\"ack\":1," ID ",\"logout\":true}", RPC_LOGOUT, 0},
+        {"{\"capacity\":2,\"ack\":1," ID ",\"logout\":1}", RPC_LOGOUT, 303},
+        {"{\"capacity\":2," ID ",\"ack\":1}", RPC_SETTLE, 0},
+        {"{\"capacity\":0," ID ",\"ack\":1}", RPC_SETTLE, 0},
+        {"{\"capacity\":2," ID ",\"ack\":7}", RPC_SETTLE, 302},
+        {"{\"capacity\":2," ID "}", RPC_CAPACITY, 0},
     };
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         struct request *r = parse_text(ROLE, TYPE, cases[i].text);
-        ck_assert_int_eq(r->parcel.kind, cases[i].kind);
+        ck_assert_int_eq(r->rpc.kind, cases[i].kind);
         ck_assert_uint_eq(r->code, cases[i].code);
         parse_free(r);
     }
@@ -142,7 +142,7 @@ START_TEST(what_is_not_json_is_100_and_ends)
     for (int type = 0; type < 2; type++) {
         struct request *r = parse_bytes(ROLE, (enum queue_type)type, false,
                                         LITERAL("{\"capacity\":1}"));
-        ck_assert_int_eq(r->parcel.kind, PARCEL_REFUSED);
+        ck_assert_int_eq(r->rpc.kind, RPC_REFUSED);
         ck_assert(r->code == 100 && r->ends);
         parse_free(r);
     }
@@ -163,7 +163,7 @@ START_TEST(a_copy_subscriber_may_send_nothing)
     };
     CHECK_CODES(cases, ROLE, QUEUE_COPY);
     struct request *r = parse_text(ROLE, QUEUE_COPY, "{\"context\":\"a\"}");
-    ck_assert_int_eq(r->parcel.kind, PARCEL_REFUSED);
+    ck_assert_int_eq(r->rpc.kind, RPC_REFUSED);
     ck_assert_slice_eq(slice_of(r->context, r->context_size), LITERAL("\"a\""));
     parse_free(r);
 }

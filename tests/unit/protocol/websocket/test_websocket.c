@@ -39,8 +39,8 @@ put_frame(const char *text)
 {
     size_t size = strlen(text);
     ck_assert_uint_lt(size, 126);
-    uint8_t head[] = {0x81, (uint8_t)(0x80 | size), 0, 0, 0, 0}; /* a mask of zeros */
-    bytes_put(&in, head, sizeof(head));
+    uint8_t header[] = {0x81, (uint8_t)(0x80 | size), 0, 0, 0, 0}; /* a mask of zeros */
+    bytes_put(&in, header, sizeof(header));
     bytes_put(&in, text, size);
 }
 
@@ -48,23 +48,23 @@ put_frame(const char *text)
 static bool
 send_in_steps(size_t step)
 {
-    bool goes_on = true;
-    for (size_t at = 0; at < in.size && goes_on; at += step) {
+    bool continues = true;
+    for (size_t at = 0; at < in.size && continues; at += step) {
         size_t size = in.size - at < step ? in.size - at : step;
-        goes_on = sockets_take(&sockets, slice_of(in.data + at, size));
+        continues = sockets_take(&sockets, slice_of(in.data + at, size));
     }
     bytes_clear(&in);
-    return goes_on;
+    return continues;
 }
 
 static void
-answer(enum parcel_kind kind)
+reply(enum rpc_kind kind)
 {
     struct request *r = sockets_next(&sockets);
     ck_assert_ptr_nonnull(r);
-    ck_assert_int_eq(r->parcel.kind, kind);
+    ck_assert_int_eq(r->rpc.kind, kind);
     ck_assert_uint_eq(r->code, 0);
-    sockets_give(&sockets, &r->parcel);
+    sockets_give(&sockets, &r->rpc);
 }
 
 /* What was said since the last call ends like this. */
@@ -83,9 +83,9 @@ log_in(size_t step)
     bytes_put_text(&in, UPGRADE);
     put_frame(LOGIN);
     ck_assert(send_in_steps(step));
-    ck_assert(!sockets.stream.is_known);
-    answer(PARCEL_LOGIN);
-    ck_assert(sockets.stream.is_known);
+    ck_assert(!sockets.stream.is_authenticated);
+    reply(RPC_LOGIN);
+    ck_assert(sockets.stream.is_authenticated);
     expect(slice_from_text("{\"status\":\"Success.\"}"));
 }
 
@@ -95,7 +95,7 @@ START_TEST(a_conversation_may_come_byte_by_byte)
     log_in(steps[_i]);
     put_frame("{\"body\":\"hello\"}");
     ck_assert(send_in_steps(steps[_i]));
-    answer(PARCEL_PUBLISH);
+    reply(RPC_PUBLISH);
     expect(slice_from_text("{\"status\":\"Success.\"}"));
 }
 END_TEST
@@ -123,7 +123,7 @@ END_TEST
 START_TEST(last_words_are_close_frames)
 {
     log_in(1000);
-    sockets.protocol->end(&sockets.stream, FAREWELL_TOO_SLOW);
+    sockets.protocol->end(&sockets.stream, CLOSE_REASON_TOO_SLOW);
     ck_assert_int_eq(sockets.stream.ending, ENDING_REFUSED);
     expect(slice_of("\x88\x02\x03\xf0", 4));
 }
@@ -132,11 +132,11 @@ END_TEST
 START_TEST(a_silent_client_is_pinged)
 {
     log_in(1000);
-    sockets.protocol->turn(&sockets.stream);
+    sockets.protocol->tick(&sockets.stream);
     ck_assert_uint_eq(output_unsent_bytes(&sockets.stream.out), 0);
     ck_assert_uint_eq(sockets.stream.due_ms, 31000);
     sockets.turn.now_ms = 31000;
-    sockets.protocol->turn(&sockets.stream);
+    sockets.protocol->tick(&sockets.stream);
     expect(slice_of("\x89\x00", 2));
     ck_assert_uint_eq(sockets.stream.due_ms, 61000);
 }
@@ -147,7 +147,7 @@ static void
 converse(void)
 {
     struct delivery *d = mem_calloc(1, sizeof(*d));
-    *d = (struct delivery){.parcel = {.kind = PARCEL_DELIVERY, .conn = 5},
+    *d = (struct delivery){.rpc = {.kind = RPC_DELIVERY, .conn = 5},
                            .body = blob_copy(slice_from_text("hello")),
                            .fields.body_size = 5,
                            .fields.type = 1};
@@ -156,8 +156,8 @@ converse(void)
     put_frame(LOGIN);
     (void)send_in_steps(1000);
     while ((r = sockets_next(&sockets)) != NULL)
-        sockets_give(&sockets, &r->parcel);
-    sockets_give(&sockets, &d->parcel);
+        sockets_give(&sockets, &r->rpc);
+    sockets_give(&sockets, &d->rpc);
     put_frame("{\"body\":\"hello\"}");
     (void)send_in_steps(1000);
 }
@@ -178,7 +178,7 @@ START_TEST(without_memory_the_connection_ends)
 END_TEST
 
 Suite *
-suite_door(void)
+suite_protocol(void)
 {
     Suite *s = suite_create("door");
     TCase *t = tcase_create("door");

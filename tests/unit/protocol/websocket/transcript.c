@@ -47,23 +47,23 @@ add_event(const struct ws_event *event)
 
 /* Feeds one piece from memory of its own, which is freed behind it. */
 static void
-feed(struct ws_decoder *d, struct ws_codec *codec, struct slice piece, size_t max_bytes)
+feed(struct ws_decoder *d, struct ws_codec *codec, struct slice chunk, size_t max_bytes)
 {
-    uint8_t *copy = mem_alloc(piece.size);
-    if (piece.size > 0)
-        memcpy(copy, piece.data, piece.size);
+    uint8_t *copy = mem_alloc(chunk.size);
+    if (chunk.size > 0)
+        memcpy(copy, chunk.data, chunk.size);
     size_t at = 0;
     for (;;) {
         size_t used = SIZE_MAX;
         struct ws_event event =
-            ws_decode(d, codec, copy + at, piece.size - at, max_bytes, &used);
-        ck_assert_uint_le(used, piece.size - at);
+            ws_decode(d, codec, copy + at, chunk.size - at, max_bytes, &used);
+        ck_assert_uint_le(used, chunk.size - at);
         at += used;
         add_event(&event);
         if (event.kind == WS_EVENT_NONE)
             break;
     }
-    ck_assert_uint_eq(at, piece.size);
+    ck_assert_uint_eq(at, chunk.size);
     mem_free(copy);
 }
 
@@ -77,15 +77,15 @@ transcript(struct slice input, struct transcript_options options)
     bytes_clear(&text);
     ws_decoder_init(&d, options.may_compress);
     while (at < input.size) {
-        size_t piece = input.size;
+        size_t chunk = input.size;
         if (at == 0 && options.first > 0)
-            piece = options.first;
-        else if (options.piece > 0)
-            piece = options.piece;
-        if (piece > input.size - at)
-            piece = input.size - at;
-        feed(&d, codec, slice_of(input.data + at, piece), max);
-        at += piece;
+            chunk = options.first;
+        else if (options.chunk > 0)
+            chunk = options.chunk;
+        if (chunk > input.size - at)
+            chunk = input.size - at;
+        feed(&d, codec, slice_of(input.data + at, chunk), max);
+        at += chunk;
     }
     if (ws_is_within_message(&d))
         bytes_printf(&text, "%s| within", text.size == 0 ? "" : " ");

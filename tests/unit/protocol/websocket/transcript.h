@@ -8,7 +8,7 @@ struct transcript_options {
     bool may_compress;
     size_t max_bytes; /* 0: 65536 */
     size_t first;     /* bytes of the first piece; 0: all in one */
-    size_t piece;     /* bytes of each piece; 0: no pieces */
+    size_t chunk;     /* bytes of each piece; 0: no pieces */
 };
 
 /* "text:hello binary:3 ping:mid pong: close:1000 error:1002 | within": payloads are
